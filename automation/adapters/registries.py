@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import IO, Any, Final
 
-import boto3
 import botocore.session
 import urllib3
 from botocore.config import Config
@@ -32,6 +31,7 @@ from automation.source.image_layers import PushedImage, digest_of
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
+from kn_common.aws_sessions import create_session
 from kn_common.state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
@@ -274,20 +274,20 @@ class Ecr(ImageRegistry):
                 config = Config(
                     connect_timeout=2, read_timeout=10, retries={"mode": "standard", "max_attempts": 3}
                 )
-                self._cached_client = self._create_session().client("ecr", config=config)
+                self._cached_client = self._create_session().create_client("ecr", config=config)
             return self._cached_client
 
-    def _create_session(self) -> boto3.Session:
+    def _create_session(self) -> botocore.session.Session:
         """Return a session with AWS credentials.
 
         Credentials in the environment are skipped if they belong to a non-AWS state backend. AWS would reject
         them, and they would take precedence over the pod's role.
         """
-        session = botocore.session.get_session()
+        session = create_session()
         session.set_config_variable("region", self._region)
         if not aws_regions.is_aws(self._settings.storage.endpoint):
             providers = session.get_component("credential_provider")
             credentials = providers.get_provider(EnvProvider.METHOD).load()
             if credentials and credentials.access_key == self._settings.access_key_id:
                 providers.remove(EnvProvider.METHOD)
-        return boto3.Session(botocore_session=session)
+        return session

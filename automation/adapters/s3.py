@@ -4,7 +4,6 @@ Durable runs can last for months, so they are stored with the function stacks. E
 the build context bucket.
 """
 
-import functools
 import io
 import itertools
 import logging
@@ -18,7 +17,6 @@ import botocore.session
 from botocore import handlers
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-from botocore.loaders import create_loader
 
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, SourceDenied, SourceNotFound
 from automation.ports import ByteStream, ObjectLocation
@@ -27,6 +25,7 @@ from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
 from components.naming import DURABLE_RUNS, SECRET_INDEX, TEMPORARY_STAGES
+from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_contention
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
 from kn_common.state_storage.s3_retries import error_code
@@ -236,8 +235,7 @@ def _to_member(key: str, size: int, etag: str | None) -> Member:
 
 def create_client(settings: AutomationSettings, system: System = REAL) -> S3Client:
     """Return a client for the storage in the settings."""
-    session = botocore.session.get_session()
-    session.register_component("data_loader", _service_model_loader(session.get_config_variable("data_path")))
+    session = create_session()
     # Leave timestamps in responses as strings. Parsing one costs 0.3 ms, and none is used.
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     if settings.access_key_id:
@@ -250,12 +248,6 @@ def create_client(settings: AutomationSettings, system: System = REAL) -> S3Clie
         read=_READ_SECONDS,
         system=system,
     )
-
-
-@functools.cache
-def _service_model_loader(folder: str | None) -> Any:
-    """Return a shared loader of botocore's service models, which are a megabyte of JSON."""
-    return create_loader(folder)
 
 
 def _create_botocore_client(settings: AutomationSettings, session: botocore.session.Session) -> Any:

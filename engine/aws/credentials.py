@@ -27,28 +27,16 @@ def core_session(settings: Settings) -> Any:
 
 
 def _configured_session(settings: Settings) -> Any:
-    from botocore.session import Session
+    from kn_common.aws_sessions import create_session
 
-    core = Session(profile=settings.profile or None)
+    core = create_session(settings.profile or None)
     for variable, files in (
         ("config_file", settings.shared_config_files),
         ("credentials_file", settings.shared_credentials_files),
     ):
         if files:
             core.set_config_variable(variable, files[0])
-    core.register_component("data_loader", _loader(core.get_config_variable("data_path")))
     return core
-
-
-@functools.cache
-def _loader(folders: str | None) -> Any:
-    """Return the loader of botocore's service descriptions.
-
-    All sessions share it, because it uses several megabytes of memory.
-    """
-    from botocore.loaders import create_loader
-
-    return create_loader(folders)
 
 
 def _assumed_provider(fetch: Callable[[], dict[str, Any]]) -> Any:

@@ -8,7 +8,6 @@ imports it only for s3:// URLs.
 import contextlib
 import datetime
 import email.utils
-import functools
 import logging
 import os
 from collections.abc import Callable, Iterator, Sequence
@@ -19,8 +18,8 @@ import botocore.session
 from botocore import UNSIGNED
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
-from botocore.loaders import create_loader
 
+from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_address, s3_contention
 from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part, oldest_first
@@ -361,8 +360,7 @@ def _is_plain(address: S3Address) -> bool:
 
 
 def _session(address: S3Address) -> botocore.session.Session:
-    session = botocore.session.Session(profile=address.profile)
-    session.register_component("data_loader", _get_loader(session.get_config_variable("data_path")))
+    session = create_session(address.profile)
     # Timestamps stay strings, because parsing them dominates the time of a long listing.
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     return session
@@ -380,12 +378,6 @@ def _client(address: S3Address, core: botocore.session.Session) -> Any:
         use_ssl=address.https,
         config=_config(address),
     )
-
-
-@functools.cache
-def _get_loader(folders: str | None) -> Any:
-    """Return the loader of botocore's API models. It is shared because it uses megabytes of memory."""
-    return create_loader(folders)
 
 
 def _config(address: S3Address) -> Config:
