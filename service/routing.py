@@ -1,6 +1,7 @@
 """Builds Starlette routes from endpoints, and enforces their route policies."""
 
 import time
+from collections import defaultdict
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -84,9 +85,15 @@ def build_routes(
     ports: Ports = SINGLE_PORT,
 ) -> list[Route]:
     """Return the routes. Anonymous routes need no `admit`. Raises MissingRoutePolicy."""
-    all_policies = tuple(policies)
+    policies_by_route = defaultdict[tuple[str, str], list[RoutePolicy]](list)
+    for policy in policies:
+        policies_by_route[policy.method, policy.path].append(policy)
     return [
-        Route(endpoint.path, _enforce_policy(all_policies, endpoint, admit, ports), methods=[endpoint.method])
+        Route(
+            endpoint.path,
+            _enforce_policy(policies_by_route[endpoint.method, endpoint.path], endpoint, admit, ports),
+            methods=[endpoint.method],
+        )
         for endpoint in endpoints
     ]
 
@@ -95,19 +102,16 @@ def _enforce_policy(
     policies: Sequence[RoutePolicy], endpoint: Endpoint, admit: Admit | None, ports: Ports
 ) -> Handle:
     """Wrap an endpoint with the checks of its route policy."""
-    matching = [
-        policy for policy in policies if (policy.method, policy.path) == (endpoint.method, endpoint.path)
-    ]
-    if not matching:
+    if not policies:
         raise MissingRoutePolicy(
             f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/route_policy.py "
             "with its ports and required permission"
         )
-    if admit is None and any(policy.requirement != ANONYMOUS for policy in matching):
+    if admit is None and any(policy.requirement != ANONYMOUS for policy in policies):
         raise MissingRoutePolicy(
             f"{endpoint.method} {endpoint.path} requires authorization, but no `admit` function checks it"
         )
-    by_port = {port: policy for policy in matching for port in policy.ports}
+    by_port = {port: policy for policy in policies for port in policy.ports}
 
     async def handle(request: Request) -> Response:
         request.scope["template"] = endpoint.path  # Used as the path label of metrics.

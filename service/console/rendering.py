@@ -1,6 +1,7 @@
 """Renders pages from templates with autoescaping, and loads the static files."""
 
 import datetime
+import functools
 import hashlib
 import json
 import shlex
@@ -51,6 +52,7 @@ def set_program_name(program: str) -> None:
     _ENVIRONMENT.globals["program"] = program
 
 
+@functools.cache
 def asset_url(name: str) -> str:
     """Return a static file's URL. It includes a content hash, so browsers can cache it forever."""
     return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
