@@ -150,8 +150,7 @@ class EventKey(NamedTuple):
 class FailingEvents(Collector):
     """Tracks events that failed because of the platform and will be retried. Not thread-safe."""
 
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self._clock = clock
+    def __init__(self) -> None:
         self._failed: OrderedDict[int, tuple[EventKey, float]] = OrderedDict()
         """The kind and time of the last attempt, by the hash of source and ID, oldest first."""
         self._kinds: set[EventKey] = set()
@@ -164,7 +163,7 @@ class FailingEvents(Collector):
         """
         key = hash((event, kind))
         is_first = self._failed.pop(key, None) is None
-        self._failed[key] = kind, self._clock()
+        self._failed[key] = kind, time.monotonic()
         self._kinds.add(kind)
         if len(self._failed) > _MAX_TRACKED_EVENTS:
             self._failed.popitem(last=False)
@@ -183,7 +182,7 @@ class FailingEvents(Collector):
             "Events that failed in the last five minutes, unless a later event of the same kind succeeded.",
             labels=("event_type", *_LABELS),
         )
-        since = self._clock() - FAILING_SECONDS
+        since = time.monotonic() - FAILING_SECONDS
         counts = Counter(
             kind for kind, failed_at in self._failed.values() if failed_at > since and kind in self._kinds
         )

@@ -122,11 +122,15 @@ class OtlpTracer(Tracer):
 
     def close(self, seconds: float) -> None:
         """Flush the recorded spans, within `seconds`."""
+        flushed = threading.Event()
+
+        def flush() -> None:
+            self._provider.shutdown()
+            flushed.set()
+
         # The SDK's shutdown accepts no timeout. It takes up to 30 seconds, plus the exporter's retries.
-        shutdown_thread = threading.Thread(target=self._provider.shutdown, name="last spans", daemon=True)
-        shutdown_thread.start()
-        shutdown_thread.join(seconds)
-        if shutdown_thread.is_alive():
+        threading.Thread(target=flush, name="last spans", daemon=True).start()
+        if not flushed.wait(seconds):
             self._exporter.shutdown()
 
 

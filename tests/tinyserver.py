@@ -1,16 +1,18 @@
 """A small HTTP server that returns scripted responses and records requests."""
 
+import contextlib
 import json
 import queue
 import ssl
 import sys
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import TracebackType
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
+
+from tests.servers import serve_in_thread
 
 
 @dataclass(frozen=True)
@@ -68,7 +70,7 @@ class TinyServer:
         if tls:
             self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
             self._server.handle_error = lambda *arguments: None  # type: ignore[method-assign]
-        self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.01})
+        self._serving = contextlib.ExitStack()
 
     @property
     def port(self) -> int:
@@ -92,7 +94,7 @@ class TinyServer:
         )
 
     def __enter__(self) -> "TinyServer":
-        self._thread.start()
+        self._serving.enter_context(serve_in_thread(self._server))
         return self
 
     def __exit__(
@@ -102,9 +104,7 @@ class TinyServer:
 
     def stop(self) -> None:
         """Stop accepting connections."""
-        self._server.shutdown()
-        self._server.server_close()
-        self._thread.join()
+        self._serving.close()
 
     def _handler_class(self) -> type[BaseHTTPRequestHandler]:
         owner = self

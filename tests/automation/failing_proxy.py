@@ -63,7 +63,7 @@ class Proxy:
 
     def stall(self, handler: BaseHTTPRequestHandler) -> None:
         """Sends nothing until the test ends."""
-        self.ended.wait(60)
+        self.ended.wait()
         handler.close_connection = True
 
     def _fault(self, method: str, path: str) -> Callable[[BaseHTTPRequestHandler], None] | None:

@@ -2,6 +2,7 @@
 
 import copy
 import datetime
+import functools
 import json
 import threading
 from collections import Counter
@@ -113,6 +114,7 @@ class Pods(Fake):
         return "".join(f"{stamp(at)} {text}\n" for at, text in selected).encode()[:limit]
 
 
+@functools.cache
 def stamp(second):
     """Return a time as containerd writes it: nanoseconds, without zeros at the end."""
     moment = datetime.datetime.fromtimestamp(START_EPOCH + int(second), datetime.UTC)

@@ -2,7 +2,6 @@
 
 import json
 import random
-import threading
 
 import jsonschema
 
@@ -27,7 +26,6 @@ class RecordingSink(Fake):
         self.failing = 0.0
         self.refused = set()
         self._random = random.Random(seed)
-        self._arrived = threading.Condition()
 
     def send(self, message):
         event = json.loads(message.body)
@@ -36,16 +34,9 @@ class RecordingSink(Fake):
         fails, after = self._random.random() < self.failing, self._random.random() < 0.5
         if fails and not after:
             raise DependencyUnavailable("the listener fails")
-        with self._arrived:
-            self.got.append(event)
-            self._arrived.notify_all()
+        self.got.append(event)
         if fails:
             raise DependencyUnavailable("the listener took it, and nobody will know")
-
-    def wait_for(self, enough, seconds=30):
-        """Wait until the predicate `enough` is true for the received events."""
-        with self._arrived:
-            assert self._arrived.wait_for(lambda: enough(self.got), seconds), self.types
 
     @property
     def types(self):

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
+from automation.functions.transition import DUPLICATE_CACHE_SECONDS
 from tests.automation.factories import at, delete, dry, start, with_meta
 from tests.automation.tables import cases, expect_error
 
@@ -171,21 +172,18 @@ async def test_duplicates_have_separate_limit(queues):
     assert (await queues.drain(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
 
 
-async def test_caches_only_recorded_duplicates(queues, monkeypatch):
+@pytest.mark.virtual_clock
+async def test_caches_only_recorded_duplicates(queues):
     """The cache expires. It also serves a full queue, because senders then retry whole batches."""
     for event in (AWAY, AWAY, A, A):
         await queues.drain(await queues.put(event))
-    later, recorded = [], delete("recorded")
-    with monkeypatch.context() as time:
-        time.setattr(asyncio.get_running_loop(), "call_later", lambda _, *call: later.append(call))
-        first = await queues.submit(recorded)
+    first = await queues.submit(recorded := delete("recorded"))
     assert queues.handled == ["away", "away", "a", "a", "recorded"]
     queues.gate.clear()
     full = await queues.put(*functions(10))
     assert await queues.submit(redelivered(recorded)) == first
     await queues.drain(full)
-    ((forget, *arguments),) = later
-    forget(*arguments)
+    await asyncio.sleep(DUPLICATE_CACHE_SECONDS + 1)
     await queues.submit(recorded)
     assert queues.handled.count("recorded") == 2
 
@@ -207,11 +205,12 @@ async def test_idle_functions_use_no_memory(queues):
     assert [name for name, one in vars(queues).items() if isinstance(one, dict | set) and one] == ["contexts"]
 
 
-@cases((10, "done superseded done"), (0.01, f"{DOWN} {DOWN} {DOWN}"))
+@pytest.mark.virtual_clock
+@cases((10, "done superseded done"), (5, f"{DOWN} {DOWN} {DOWN}"))
 async def test_shutdown_rejects_new_events_and_drains_queue(grace, told):
     answers = await (queues := Queues(threads=1)).put(delete("first"), A, B, running=1)
     closing = asyncio.create_task(queues.close(grace))
-    await (closing if grace < 1 else asyncio.sleep(0))
+    await (closing if grace < 10 else asyncio.sleep(0))
     with expect_error("shutting down", DependencyUnavailable):
         await queues.submit(C)
     assert await queues.drain(answers) == told

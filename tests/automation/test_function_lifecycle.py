@@ -106,7 +106,8 @@ def test_uses_reported_image_without_registry_or_build(world):
     assert world.roll_out(OTHER_DIGEST).fields["image_uri"] == f"{OURS}@{OTHER_DIGEST}"
 
 
-def test_locked_stack_raises_busy(world, pauses):
+@pytest.mark.virtual_clock
+def test_locked_stack_raises_busy(world):
     with (
         locks.acquire_lock(world.open_state(), StackRef(world.settings.project, STACK)),
         pytest.raises(StackBusy),

@@ -194,7 +194,8 @@ def test_deletion_keeps_context_of_next_build(world):
     assert world.contexts() == [world.recorded.build.context_key]
 
 
-def test_record_removal_blocks_concurrent_deployment(running, pauses):
+@pytest.mark.virtual_clock
+def test_record_removal_blocks_concurrent_deployment(running):
     running.do(running.delete())
     running.clock.forward(hours=25)
     other, backend = running.replica(), running.engine._storage.backend

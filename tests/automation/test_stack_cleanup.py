@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from components.settings.functions import FUNCTION, SERVICE, FunctionSettings
 
-pytestmark = pytest.mark.usefixtures("pauses")
+pytestmark = pytest.mark.virtual_clock
 
 
 def test_removes_deleted_functions_after_one_day(world):

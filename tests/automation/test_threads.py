@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from types import SimpleNamespace
 
@@ -115,13 +114,17 @@ def test_failure_during_submit_does_not_deadlock(monkeypatch):
     assert process.waiting_bytes == 2
 
 
-async def test_rejects_concurrent_work_over_memory_limit():
+async def test_rejects_concurrent_work_over_memory_limit(tmp_path):
+    os.mkfifo(pipe := tmp_path / "pipe")
     large_payloads.admit(large_payloads.MAX_WAITING_BYTES + 1)
-    working = asyncio.create_task(large_payloads.run(large_payloads.MAX_WAITING_BYTES, time.sleep, 0.2))
+    working = asyncio.create_task(large_payloads.run(large_payloads.MAX_WAITING_BYTES, pipe.read_bytes))
     await asyncio.sleep(0)
-    with pytest.raises(Saturated):
-        large_payloads.admit(LONG)
-    large_payloads.admit(MIDDLING)
+    try:
+        with pytest.raises(Saturated):
+            large_payloads.admit(LONG)
+        large_payloads.admit(MIDDLING)
+    finally:
+        await asyncio.to_thread(pipe.write_bytes, b"")  # ends the work
     await working
     large_payloads.admit(LONG)
 

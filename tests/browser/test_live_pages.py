@@ -1,23 +1,26 @@
 """Tests for automatic page refresh and session expiry."""
 
+import asyncio
 import re
 
 import pytest
 
 from automation.events.model import FunctionId
+from service.console_pages.responses import CACHE_SECONDS
 from tests.browser.pages import MARKS, signed_in
+from tests.waiting import eventually_async
 
 pytestmark = MARKS
 
 
-async def test_list_refreshes_and_keeps_focus(browser, server, world, monkeypatch):
+async def test_list_refreshes_and_keeps_focus(browser, server, world):
     page, complaints = await signed_in(browser, server, clock=True)
     link = page.get_by_role("link", name="acme/resize")
     await link.focus()
 
     world.put(parser="another")
     await world.send(world.build_start(function=FunctionId("acme", "another")))
-    monkeypatch.setattr("service.console_pages.responses.CACHE_SECONDS", 0)
+    await asyncio.sleep(CACHE_SECONDS)  # the virtual clock does not wait for a browser
     await page.clock.fast_forward(5000)
 
     await page.get_by_role("link", name="acme/another").wait_for()
@@ -90,8 +93,12 @@ async def test_hidden_tab_does_not_poll(browser, server):
     await page.clock.fast_forward(60_000)
     assert await page.evaluate("asked") == 0
     await hide(False)
-    while await page.evaluate("asked") < 3:
+
+    async def count_requests_after_next_poll():
         await page.clock.fast_forward(5000)
+        return await page.evaluate("asked")
+
+    await eventually_async(count_requests_after_next_poll, until=lambda count: count >= 3)
 
 
 async def test_shortcut_focuses_search(browser, server):

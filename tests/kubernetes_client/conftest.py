@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from kn_common.kubernetes_client import transport
 from kn_common.kubernetes_client.kubeconfig import Connection
 from kn_common.kubernetes_client.rest import Client
 from tests.certificates import Certificate
+from tests.servers import nobody  # noqa: F401 - a fixture
 from tests.tinyserver import Response, TinyServer
 
 
@@ -32,13 +34,13 @@ def client(server):
 
 
 def make_hang(server, monkeypatch, seconds=0.4, doubtful=0.1):
-    """Make the server block until the returned event is set."""
-    monkeypatch.setattr("kn_common.kubernetes_client.transport.READ_TIMEOUT_SECONDS", seconds)
-    monkeypatch.setattr("kn_common.kubernetes_client.transport.REDUCED_TIMEOUT_SECONDS", doubtful)
+    """Make the server block until the returned event is set, and shorten the client's timeouts."""
+    monkeypatch.setattr(transport, "READ_TIMEOUT_SECONDS", seconds)  # real time: a socket timeout
+    monkeypatch.setattr(transport, "REDUCED_TIMEOUT_SECONDS", doubtful)  # real time: a socket timeout
     released = threading.Event()
 
     def respond(request):
-        released.wait(10)
+        released.wait()
         return Response(200, {"ok": True})
 
     server.handler = respond

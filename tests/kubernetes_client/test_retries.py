@@ -1,16 +1,19 @@
 """Tests request retries and response timeouts."""
 
 import contextlib
+import itertools
 import time
-from types import SimpleNamespace
+from urllib.parse import urlsplit
 
 import pytest
 
-from kn_common.kubernetes_client import progress, retries
+from kn_common.kubernetes_client import progress
 from kn_common.kubernetes_client.kubeconfig import Connection
 from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 from tests.kubernetes_client.conftest import make_hang
 from tests.tinyserver import Response, TinyServer, status
+
+pytestmark = pytest.mark.virtual_clock
 
 CALLS = {
     "GET": lambda client: client.get("/version"),
@@ -24,15 +27,6 @@ WEBHOOK = (
     'Internal error occurred: failed calling webhook "vqueue.kb.io": failed to call webhook: Post '
     '"https://webhook-service.rabbitmq-system.svc:443/validate?timeout=10s": connect: connection refused'
 )
-
-
-@pytest.fixture(autouse=True)
-def pauses(monkeypatch):
-    """The delays between attempts. They advance the clock without waiting."""
-    delays = []
-    clock = SimpleNamespace(sleep=delays.append, monotonic=lambda: time.monotonic() + sum(delays))
-    monkeypatch.setattr(retries, "time", clock)
-    return delays
 
 
 def error_response(code, after=None, message="not now"):
@@ -73,12 +67,14 @@ def test_retries_only_when_safe(client, server, method, answer, repeated):
         ("GET", error_response(500), [0.1, 0.2, 0.4]),
     ],
 )
-def test_backoff_honors_retry_after_and_limit(client, server, pauses, method, answer, least):
-    server.handler = lambda request: answer
+def test_backoff_honors_retry_after_and_limit(client, server, method, answer, least):
+    request_times = []
+    server.handler = lambda request: request_times.append(time.monotonic()) or answer
 
     with pytest.raises(ApiError, match=answer.body["message"][:20]):
         CALLS[method](client)
-    assert all(minimum <= pause <= 1.25 * minimum for minimum, pause in zip(least, pauses, strict=False))
+    pauses = [later - earlier for earlier, later in itertools.pairwise(request_times)]
+    assert all(minimum <= pause <= 1.26 * minimum for minimum, pause in zip(least, pauses, strict=False))
     assert len(pauses) == len(least) or (10 in least and 45 < sum(pauses) <= 60)
 
 
@@ -96,28 +92,28 @@ def waiting_client(server):
 
 
 @pytest.mark.parametrize("method", CALLS)
-def test_waits_for_restarting_server(method):
-    with TinyServer() as server, waiting_client(server) as client, contextlib.ExitStack() as later:
+def test_waits_for_restarting_server(method, nobody):
+    port = urlsplit(nobody).port
+    with TinyServer(port=port) as server, waiting_client(server) as client, contextlib.ExitStack() as later:
         server.answers = [OK]
         client.get("/version")
         server.stop()
 
-        with progress.receiving(
-            lambda _: later.enter_context(TinyServer(port=server.port)).answers.append(OK)
-        ):
+        with progress.receiving(lambda _: later.enter_context(TinyServer(port=port)).answers.append(OK)):
             assert CALLS[method](client) == OK.body
 
 
 @pytest.mark.parametrize(("answers", "seconds"), [([], 0), ([OK], 60)])
-def test_waits_one_minute_after_last_response(pauses, answers, seconds):
-    with TinyServer() as server, waiting_client(server) as client:
+def test_waits_one_minute_after_last_response(answers, seconds, nobody):
+    started_at = time.monotonic()
+    with TinyServer(port=urlsplit(nobody).port) as server, waiting_client(server) as client:
         server.answers = [*answers]
         assert [client.get("/version") for _ in answers] == [response.body for response in answers]
         server.stop()
 
         with pytest.raises(Unreachable, match="refused"):
             client.get("/version")
-    assert seconds / 2 <= sum(pauses) <= seconds * 1.01
+    assert seconds / 2 <= time.monotonic() - started_at <= seconds + 0.1
 
 
 @pytest.mark.parametrize("method", CALLS)
@@ -129,11 +125,11 @@ def test_hanging_server_times_out(client, server, monkeypatch, method):
     release.set()
 
 
-def test_timeout_shortens_after_hang(client, server, monkeypatch, pauses):
+def test_timeout_shortens_after_hang(client, server, monkeypatch):
     release = make_hang(server, monkeypatch, seconds=0.1, doubtful=0.01)
 
     for passed, seconds in ((0, 0.1), (0, 0.01), (0, 0.01), (30, 0.1)):
-        pauses.append(passed)
+        time.sleep(passed)
         with pytest.raises(Unreachable, match=rf"read timeout={seconds}\)"):
             client.get("/version")
     release.set()

@@ -1,6 +1,8 @@
 """An in-process ASGI client, and helpers that parse its responses."""
 
 import asyncio
+import importlib.util
+import sys
 from urllib.parse import quote
 
 import httpx
@@ -8,6 +10,9 @@ import httpx
 from service.app import AppSettings
 from service.rate_limits import Rate
 from tests.service.messages import with_headers
+
+if "sniffio" not in sys.modules and not importlib.util.find_spec("sniffio"):
+    sys.modules["sniffio"] = None  # else httpx searches the path for this optional module in each request
 
 ERROR_FIELDS = {"error", "error_type", "details", "correlation_id", "trace_id", "timestamp", "retry_after"}
 

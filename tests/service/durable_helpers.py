@@ -1,6 +1,5 @@
 """A fake durable function that asks finance for approval before it pays a refund."""
 
-import asyncio
 import contextlib
 import json
 
@@ -9,6 +8,7 @@ from automation.durable.operations import RequestRejected
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from tests.service.messages import NEWER, structured
+from tests.waiting import eventually_async
 
 REFUNDS = FunctionId("shop", "refunds")
 CODE = """def handler(event, context):
@@ -95,6 +95,4 @@ async def start_waiting_run(client, id="order-7"):
 
 async def wait_for_state(client, run, state):
     """Return a run as soon as it is in a state."""
-    while (record := (await client.get(f"/runs/{run}")).json())["state"] != state:
-        await asyncio.sleep(0.01)
-    return record
+    return await eventually_async(lambda: client.json(f"/runs/{run}"), until=lambda it: it["state"] == state)

@@ -1,6 +1,7 @@
 """A fake OTLP/HTTP collector that records spans."""
 
 import base64
+import contextlib
 import gzip
 import http.server
 import json
@@ -8,6 +9,8 @@ import threading
 
 from google.protobuf import json_format
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+
+from tests.servers import serve_in_thread
 
 
 class Collector:
@@ -17,7 +20,7 @@ class Collector:
         self.spans = {}
         self.resources = []
         self.headers = {}
-        self._arrived = threading.Condition()
+        self._lock = threading.Lock()
         collector = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -37,28 +40,20 @@ class Collector:
                 pass
 
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self._thread = threading.Thread(target=self._server.serve_forever, args=(0.01,))
-        self._thread.start()
+        self._serving = contextlib.ExitStack()
+        self._serving.enter_context(serve_in_thread(self._server))
         self.endpoint = f"http://127.0.0.1:{self._server.server_port}"
 
     def record(self, path, request):
         assert path == "/v1/traces"
-        with self._arrived:
+        with self._lock:
             for group in request.resource_spans:
                 self.resources.append(values(group.resource.attributes))
                 for scope in group.scope_spans:
                     self.spans.update({span.span_id.hex(): span for span in scope.spans})
-            self._arrived.notify_all()
-
-    def wait_for(self, count):
-        """Wait until there are so many spans."""
-        with self._arrived:
-            assert self._arrived.wait_for(lambda: len(self.spans) >= count, 20), self.spans
 
     def close(self):
-        self._server.shutdown()
-        self._thread.join()
-        self._server.server_close()
+        self._serving.close()
 
     def tree(self, parent):
         """Return (name, children) of the spans below a span id, in the order of their beginnings."""

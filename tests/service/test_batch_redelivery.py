@@ -8,6 +8,7 @@ from tests.automation.conftest import World
 from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app
 from tests.service.messages import NEWER, batch, event
+from tests.waiting import eventually_async
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
 IMAGE = {"type": "image", "image": {"repository": "registry.test/knative-lambdas", "tag": "v1"}}
@@ -32,9 +33,10 @@ def command(id, name, spec):
 
 async def send(client, events):
     """Resend a batch until it is fully processed, as documented, and return the statuses."""
-    while (response := await client.post_event(batch(*events))).status_code != 200:
-        assert response.status_code in (409, 429, 503), response.text[:1000]
-        await asyncio.sleep(0.02)
+    response = await eventually_async(
+        lambda: client.post_event(batch(*events)), until=lambda it: it.status_code not in (409, 429, 503)
+    )
+    assert response.status_code == 200, response.text[:1000]
     return [result["status"] for result in response.json()["results"]]
 
 

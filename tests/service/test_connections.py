@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import socket
 import struct
+import time
 
 import pytest
 import uvicorn
@@ -75,6 +76,7 @@ async def read_response(reader):
     return int(head.split()[1]), (await reader.readexactly(length)).decode()
 
 
+@pytest.mark.virtual_clock
 @cases(
     long_cookie=([GET + b"cookie: " + b"c" * 16_000 + b"\r\n\r\n"], 200, "cookie 0"),
     in_packets=([GET, b"a: 1\r\n", b"b: 2\r", b"\n\r\n"], 200, "a,b 0"),
@@ -89,8 +91,7 @@ async def read_response(reader):
     trailers=([CHUNKED + b"ce-type: t\r\n\r\n"], 200, "transfer-encoding 1"),
     no_HTTP=([b"\x16\x03\x01\r\n\r\n"], 400, "Invalid HTTP request"),
 )
-async def test_limits_request_head(parts, status, text, server, monkeypatch):
-    monkeypatch.setattr(connections, "LINGER_IDLE_SECONDS", 60)  # a busy machine sends 20 MB slowly
+async def test_limits_request_head(parts, status, text, server):
     actual_status, body = await read_response((await server.client(*parts))[0])
 
     assert (actual_status, text in body) == (status, True), body
@@ -105,28 +106,32 @@ async def test_endless_trailers_close_connection(server):
     await eventually_async(lambda: not server.open)
 
 
+@pytest.mark.virtual_clock
 @cases(first_request=b"", second_request=GET + b"\r\n")
-async def test_slow_head_times_out(before, server, monkeypatch):
-    monkeypatch.setattr(connections, "HEAD_SECONDS", 0.1)
+async def test_slow_head_times_out(before, server):
     reader, writer = await server.client(before)
     if before:
         await read_response(reader)
 
     writer.write(b"\r\nGET /")
+    started_at = time.monotonic()
     pending = asyncio.create_task(read_response(reader))
-    while not (await asyncio.wait([pending], timeout=0.02))[0]:
+    while not (await asyncio.wait([pending], timeout=0.75))[0]:
         writer.write(b"a")
 
     assert pending.result()[0] == 408
+    assert time.monotonic() - started_at == pytest.approx(connections.HEAD_SECONDS, abs=1)
 
 
+@pytest.mark.virtual_clock
 async def test_closes_idle_and_non_reading_clients(server):
-    server.config.timeout_keep_alive = 0.3
     for sent in (b"", GET + b"connection: close\r\nmore: 20000000\r\n\r\n", GET + b"more: 20000000\r\n\r\n"):
         await server.client(sent)
         await eventually_async(lambda: server.open)
 
-    await eventually_async(lambda: not server.open)
+    await asyncio.sleep(server.config.timeout_keep_alive - 1)
+    assert len(server.open) == 3
+    await eventually_async(lambda: not server.open, 2 * server.config.timeout_keep_alive)
 
 
 async def test_reset_connection_is_released(server):

@@ -114,9 +114,9 @@ async def test_unauthorized_dead_letters_stay_and_are_reported(path, fields, hea
     assert f"{replays} 1.0" in await client.scrape()
 
 
+@pytest.mark.virtual_clock
 @cases(("10", 202, 4), ("0", 503, 1))
 async def test_waits_limited_time_for_capacity(seconds, status, tries, tmp_path, monkeypatch):
-    monkeypatch.setattr(app, "INITIAL_BACKOFF_SECONDS", 0.001)
     put = AsyncMock(side_effect=[DeadLetterQueueFull("full")] * 3 + [None])
     monkeypatch.setattr(FolderDeadLetterStore, "put", put)
     async with running_dead_letter_service(
@@ -160,8 +160,8 @@ def test_settings_select_rabbitmq_or_folder():
     assert not [name for name in (*required, "RABBITMQ_KEY_FILE") if name not in str(raised.value)]
 
 
+@pytest.mark.virtual_clock
 async def test_depth_is_nan_while_queue_hangs(client, monkeypatch):
-    monkeypatch.setattr(app, "DEPTH_TIMEOUT_SECONDS", 0)
     monkeypatch.setattr(FolderDeadLetterStore, "depth", lambda self: asyncio.Event().wait())
 
     assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()

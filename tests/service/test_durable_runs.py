@@ -12,6 +12,9 @@ from tests.automation.fakes import START_EPOCH
 from tests.service.console_helpers import HOSTILE, assert_shows, deletion, page_text, signed_in
 from tests.service.durable_helpers import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
 from tests.service.rest_harness import GATES, TOKEN_LINES, bearer, client_of
+from tests.waiting import eventually_async
+
+pytestmark = pytest.mark.virtual_clock
 
 PAGE = f"/console/functions/{REFUNDS}"
 
@@ -204,6 +207,9 @@ async def test_console_cancels_run_and_rejects_callbacks(browser, caller, run):
 
     page = await browser.post(f"/console/runs/{run}/answer")
     assert_shows(page, "Could not send the response: the run is not waiting for a callback", status=409)
-    while page.status_code != 409 or "cannot cancel this run: it is cancelled" not in page_text(page):
-        page = await browser.post(f"/console/runs/{run}/cancel")  # its end is recorded soon
+    page = await eventually_async(  # its end is recorded soon
+        lambda: browser.post(f"/console/runs/{run}/cancel"),
+        until=lambda page: "cannot cancel this run: it is cancelled" in page_text(page),
+    )
+    assert page.status_code == 409
     assert (await caller.post(f"/runs/{run}/cancel")).status_code == 409

@@ -6,6 +6,7 @@ import uuid
 from operator import itemgetter
 from unittest.mock import AsyncMock
 
+import pytest
 from cloudevents.core.bindings.http import HTTPMessage, from_binary_event
 
 from automation import errors
@@ -282,9 +283,10 @@ async def test_every_response_has_the_security_headers(client):
         assert "access-control-allow-origin" not in response.headers
 
 
+@pytest.mark.virtual_clock
 @cases(None, RuntimeError("broke late"))
 async def test_timeout_returns_503_and_work_continues(error, serve, automation, logged):
-    client, automation.reply = serve(request_timeout_seconds=0.01), error or automation.reply
+    client, automation.reply = serve(), error or automation.reply
     automation.gate.clear()
 
     response = await client.post_event(binary())

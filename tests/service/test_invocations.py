@@ -4,10 +4,10 @@ import asyncio
 import base64
 import json
 import threading
+import time
 
 import pytest
 
-from automation import app
 from automation.calls.messages import FunctionResponse
 from automation.calls.routing_decisions import MEDIA_TYPE, RoutingDecision
 from automation.calls.subscribers import Subscription
@@ -18,6 +18,7 @@ from automation.outbox.outbox import EventRejected
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from kn_common.state_storage.system import REAL
+from service.request_body import LINGER_SECONDS
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
@@ -90,15 +91,17 @@ async def test_cross_tenant_event_is_counted_and_logged_once(world, logged):
     assert counted in await broker.scrape()
 
 
-async def test_unused_body_is_drained_for_limited_time(world, monkeypatch):
-    monkeypatch.setattr("service.request_body.LINGER_SECONDS", 0.02)
+@pytest.mark.virtual_clock
+async def test_unused_body_is_drained_for_limited_time(world):
 
     async def endless():
         while True:
-            yield await asyncio.sleep(0.001, bytes(1000))
+            yield await asyncio.sleep(1, bytes(10))
 
+    started_at = time.monotonic()
     response = await client_of(world, {}).post_event(binary("order.sent", body=endless()), CUSTOM_EVENTS_PATH)
 
+    assert time.monotonic() - started_at == pytest.approx(LINGER_SECONDS, abs=1)
     assert (response.status_code, response.headers["connection"]) == (202, "close")
 
 
@@ -140,8 +143,8 @@ async def test_returned_events_start_subscribers(world):
     )
 
 
-async def test_slow_broker_does_not_delay_response(world, monkeypatch):
-    monkeypatch.setattr(app, "MAX_PUBLISH_WAIT_SECONDS", 0.01)
+@pytest.mark.virtual_clock
+async def test_slow_broker_does_not_delay_response(world):
     responded, send = threading.Event(), world.starts.send
     world.starts.send = lambda event: (responded.wait(10), send(event))
     await world.deploy()
@@ -263,10 +266,10 @@ async def test_only_permanent_rejections_become_dead_letters(sink, automation):
         assert ((await sink.broker.post_event(message, path)).status_code, sink.requests) == (status, [])
 
 
-async def test_returns_503_while_sink_is_unavailable(sink, serve, unused_tcp_port):
+async def test_returns_503_while_sink_is_unavailable(sink, serve, nobody):
     sink.handler = lambda request: Response(503)
 
-    for broker in (sink.broker, serve(refused_events_url=f"http://127.0.0.1:{unused_tcp_port}/")):
+    for broker in (sink.broker, serve(refused_events_url=nobody)):
         assert error_text(await broker.post_event(binary(data={})), 503)
 
 

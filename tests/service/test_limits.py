@@ -62,11 +62,10 @@ async def test_body_size_limit_and_content_encodings(client, automation):
     assert [str(event.function) for event in automation.events] == ["acme/greeter"] * 4
 
 
+@pytest.mark.virtual_clock
 async def test_oversized_or_slow_body_closes_connection(serve, automation):
     oversized = await serve().post_event(binary(body=PLAIN.ljust(4097)))
-    slow = await serve(body_timeout_seconds=0.01).post_event(
-        binary(body=stream_body(b"{", then=asyncio.Event()))
-    )
+    slow = await serve().post_event(binary(body=stream_body(b"{", then=asyncio.Event())))
 
     assert "exceeds the limit of 4096 bytes" in error_text(oversized, 413)
     assert error_text(slow, 408)

@@ -1,21 +1,22 @@
 """Tests the control plane's probes and metrics."""
 
 import datetime
+import time
 from itertools import product
 from types import SimpleNamespace
 
 import pytest
-from prometheus_client import generate_latest
+from prometheus_client import CollectorRegistry, generate_latest
 
 from automation.durable.runs import DurableMetrics
 from automation.errors import Saturated
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
 from automation.outbox.outbox import OutboxStats
+from kn_common.state_storage.system import REAL
 from service import VERSION, collectors
 from service.collectors import CallbackCollector, EventKey, FailingEvents
 from tests.automation.tables import cases
-from tests.service.clients import Clock
 from tests.service.messages import BUILT, COMPLETE, DATA, FAILED, NEWER, NOT_BUILT, START, binary, structured
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -187,7 +188,7 @@ def test_label_cardinality_is_bounded(client):
 
 
 SENT = OutboxStats({("lifecycle", "sent"): 3}, 0, None)
-WAITING = OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90))
+WAITING = OutboxStats({}, 2, NOW)
 RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 
 
@@ -204,14 +205,21 @@ RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
     (collectors.outbox_metrics, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
     (collectors.outbox_metrics, SENT, "outbox_age_seconds 0.0"),
     (collectors.outbox_metrics, WAITING, "outbox_functions 2.0"),
-    (collectors.outbox_metrics, WAITING, "outbox_age_seconds 90.0"),
 )
-def test_automation_statistics_are_read_on_scrape(metrics, numbers, line, monkeypatch):
-    monkeypatch.setattr("service.collectors.time", SimpleNamespace(time=NOW.timestamp))
-
+def test_automation_statistics_are_read_on_scrape(metrics, numbers, line):
     assert f"knative_lambda_{line}\n" in generate_latest(CallbackCollector(metrics, lambda: numbers)).decode()
 
 
+@pytest.mark.virtual_clock
+def test_outbox_age_counts_from_oldest_event():
+    registry, stats = CollectorRegistry(), OutboxStats({}, 2, REAL.now())
+    registry.register(CallbackCollector(collectors.outbox_metrics, lambda: stats))
+    time.sleep(90)
+
+    assert registry.get_sample_value("knative_lambda_outbox_age_seconds") == pytest.approx(90, abs=0.01)
+
+
+@pytest.mark.virtual_clock
 @cases(
     one_event_three_times=("aaa", None, 0, [1]),
     two_events=("aba", None, 299, [2]),
@@ -220,10 +228,10 @@ def test_automation_statistics_are_read_on_scrape(metrics, numbers, line, monkey
     not_tried_any_more=("ab", None, 300, []),
 )
 def test_failing_events_clear_on_success_or_timeout(failed, succeeded, seconds, told):
-    events = FailingEvents(clock := Clock())
+    events = FailingEvents()
     first_failures = [events.record_failure(("shop", name), EventKey("t", FUNCTION)) for name in failed]
     events.record_success(EventKey("t", succeeded))
-    clock.now += seconds
+    time.sleep(seconds)
 
     (family,) = events.collect()
     assert (sum(first_failures), [sample.value for sample in family.samples]) == (len(set(failed)), told)

@@ -3,6 +3,9 @@
 The Broker would drop these events.
 """
 
+import time
+from unittest.mock import Mock
+
 import pytest
 
 from automation.assembly import create_reconciler
@@ -13,7 +16,6 @@ from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
 from components.manifests.function import START_EVENT
 from components.settings.delivery import DeliverySettings
-from kn_common.state_storage.system import System
 from service.app import create_app
 from tests.automation import factories, fakes
 from tests.service.clients import settings_of_app
@@ -23,13 +25,6 @@ from tests.service.rest_harness import client_of
 READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 STARTING = {"metadata": {"creationTimestamp": "2100-01-01T00:00:00Z"}}
 BUILD_RESULTS = naming.event_trigger_name("network.notifi.lambda.build.complete")
-
-
-class Clock(System):
-    seconds = 0.0
-
-    def monotonic(self):
-        return self.seconds
 
 
 def use_triggers(world, changed):
@@ -124,21 +119,22 @@ async def test_doctor_reports_registry_outage(make, terminal, monkeypatch):
     assert "the image registry is unavailable" in (await (await terminal(world))("doctor"))[1]
 
 
+@pytest.mark.virtual_clock
 def test_detects_deleted_trigger_within_seconds():
-    clock, cluster_triggers = Clock(), {factories.FUNCTION.name: READY}
-    triggers = FunctionTriggers(cluster_triggers.get, clock)
+    cluster_triggers = {factories.FUNCTION.name: READY}
+    triggers = FunctionTriggers(cluster_triggers.get)
     triggers.require_ready(factories.FUNCTION)
     cluster_triggers.clear()
-    clock.seconds += TRIGGER_CACHE_SECONDS
+    time.sleep(TRIGGER_CACHE_SECONDS)
     with pytest.raises(DependencyUnavailable, match="does not exist"):
         triggers.require_ready(factories.FUNCTION)
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize(("last_seen", "is_held"), [(READY, False), (None, True)])
 def test_uses_last_trigger_state_without_api_server(last_seen, is_held):
-    triggers = FunctionTriggers(
-        lambda name: fakes.raise_unavailable() if clock.seconds else last_seen, clock := Clock()
-    )
+    triggers = FunctionTriggers(find_trigger := Mock(return_value=last_seen))
     triggers.check_delivery_cached(factories.FUNCTION)
-    clock.seconds += 3600
+    find_trigger.side_effect = DependencyUnavailable("the API server is unavailable")
+    time.sleep(3600)
     assert bool(triggers.check_delivery_cached(factories.FUNCTION)) == is_held

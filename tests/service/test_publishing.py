@@ -167,8 +167,8 @@ async def test_dead_letter_of_a_relayed_delivery_names_the_function(make, progra
     assert listed["error_destination"] == shown["error_destination"] == world.settings.url_of(FUNCTION.name)
 
 
-async def test_unreachable_function_is_retried(make):
-    client = Client(make(settings={"function_url": "http://127.0.0.1:1/{name}"}).app)
+async def test_unreachable_function_is_retried(make, nobody):
+    client = Client(make(settings={"function_url": f"{nobody}/{{name}}"}).app)
 
     response = await client.post_event(binary(**ORDER), DELIVER)
 

@@ -7,11 +7,9 @@ import json
 import re
 import threading
 import time
-from unittest.mock import Mock
 
 import pytest
 
-from automation.adapters.http import identity_provider
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.errors import DependencyUnavailable
 from service import identity
@@ -243,18 +241,16 @@ async def test_unreadable_provider_keys_return_503(about, status, keys, said, br
     assert (page.status_code, page.headers["retry-after"], said in page.text) == (503, "5", True)
 
 
-async def test_slow_provider_does_not_delay_other_requests(browser, issuer, monkeypatch):
-    deadline = asyncio.timeout(None)  # the test expires it, so that it cannot pass early
-    monkeypatch.setattr(identity, "asyncio", Mock(wraps=asyncio, timeout=Mock(return_value=deadline)))
-    monkeypatch.setattr(identity_provider, "IDENTITY_TIMEOUT_SECONDS", 60)
+@pytest.mark.virtual_clock
+async def test_slow_provider_does_not_delay_other_requests(browser, issuer):
+    started_at = time.monotonic()
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
     await eventually_async(lambda: issuer.asked)
 
     assert (await browser.status("/health"), waiting.done()) == (200, False)
-    identity.asyncio.timeout.assert_called_once_with(identity.FETCH_TIMEOUT_SECONDS)
-    deadline.reschedule(0)
     pages = await waiting
+    assert time.monotonic() - started_at == pytest.approx(identity.FETCH_TIMEOUT_SECONDS, abs=0.1)
     assert ({page.status_code for page in pages}, len(issuer.asked)) == ({503}, 1)
     assert "did not send its keys within" in pages[0].text
     issuer.gate.set()

@@ -1,6 +1,5 @@
 """Tests that all interfaces report the same status for functions, runs and environments."""
 
-import asyncio
 import datetime
 import html
 import re
@@ -11,15 +10,15 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.functions.inputs import RolloutObserved
-from automation.runs import store as run_list
 from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
-from service.console_pages import responses
-from service.rest import environment
 from tests.automation.tables import cases
 from tests.service.console_helpers import deletion, page_text, signed_in
 from tests.service.durable_helpers import REFUNDS, begin, deploy_refunds, start_waiting_run
 from tests.service.rest_harness import GATES, client_of
 from tests.service.shop_harness import PRICES, WORKS, ShopHarness
+from tests.waiting import eventually_async
+
+pytestmark = pytest.mark.virtual_clock
 
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
 NOT_READY = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"}
@@ -41,15 +40,12 @@ class Interfaces:
         )
 
     async def wait_for_pending_callback(self, is_pending):
-        while bool(await self.world.automation.durable_runs.awaiting_callback()) != is_pending:
-            await asyncio.sleep(0.01)
+        find_pending = self.world.automation.durable_runs.awaiting_callback
+        await eventually_async(find_pending, until=lambda runs: bool(runs) == is_pending)
 
 
 @pytest.fixture
-async def places(make, terminal, monkeypatch):
-    monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
-    monkeypatch.setattr(responses, "CACHE_SECONDS", 0)
-    monkeypatch.setattr(run_list, "COUNT_CACHE_SECONDS", 0)
+async def places(make, terminal):
     world = make(ShopHarness, console=True, gates=GATES, holder="name=Vera rights=deploy")
     await world.roll_out(PRICES, WORKS, "Ben", hours=1)
     return Interfaces(world, await terminal(world), await signed_in(world))
@@ -201,7 +197,6 @@ async def test_broker_failure_is_reported_immediately(why, places, monkeypatch):
     released = threading.Event()
     places.world.starts.error = DependencyUnavailable(why)
     if why.startswith("no response"):
-        monkeypatch.setattr(environment, "CHECK_TIMEOUT_SECONDS", 0.3)
         monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
     assert f"the Broker is not accepting events: {why}" in await places.cli_output("ls")

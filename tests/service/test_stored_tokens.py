@@ -15,10 +15,11 @@ from tests.service.console_helpers import assert_shows, browser_of, deletion, si
 from tests.service.rest_harness import GATES, TOKEN
 from tests.service.tenant_harness import ACME, SHOP, TOKEN_FILE, client_for
 
+pytestmark = pytest.mark.virtual_clock
+
 
 @pytest.fixture
-def world(make, program, monkeypatch):
-    monkeypatch.setattr(stored_tokens, "MIN_READ_INTERVAL_SECONDS", 0.01)
+def world(make, program):
     world = make(console=True, gates=GATES, dead_letters_url=program.url)
     world.write_tokens(*TOKEN_FILE, "deployer-0123456789 name=dan rights=deploy")
     return world
@@ -59,9 +60,8 @@ async def test_token_works_on_every_replica_until_it_is_revoked(world, replica):
     assert (await client_for(world).delete(f"/tokens/{token['id']}")).status_code == 200
 
     assert await whoami_status(world, token["token"]) == 401
-    async with asyncio.timeout(stored_tokens.CACHE_SECONDS + 5):
-        while await whoami_status(replica, token["token"]) != 401:
-            await asyncio.sleep(0.1)
+    await asyncio.sleep(stored_tokens.CACHE_SECONDS)
+    assert await whoami_status(replica, token["token"]) == 401
     assert (await browser.get("/console")).status_code == 401
 
 
@@ -141,10 +141,10 @@ async def test_stored_token_reaches_only_its_own_dead_letters(world, program):
         assert sorted(letter["event_id"] for letter in letters) == expected
 
 
-async def test_unavailable_storage_rejects_only_stored_tokens(world, monkeypatch):
+async def test_unavailable_storage_rejects_only_stored_tokens(world):
     token = (await create(world)).json()["token"]
     assert await whoami_status(world, token) == 200
-    monkeypatch.setattr(stored_tokens, "CACHE_SECONDS", 0)
+    await asyncio.sleep(stored_tokens.CACHE_SECONDS)
     world.token_storage.down = True
 
     assert [await whoami_status(world, credential) for credential in (token, TOKEN)] == [503, 200]

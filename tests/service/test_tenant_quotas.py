@@ -1,14 +1,13 @@
 """The quotas of events, Secrets and tokens, and `kn-lambda tenants`."""
 
+import asyncio
 import json
-from types import SimpleNamespace
 
 import pytest
 
 from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
 from components.settings.tenants import TenantSettings
-from service import app
 from service.event_quota import WINDOW_SECONDS
 from tests.service.clients import Client
 from tests.service.messages import DELETE, NEWER, batch, binary, event, structured
@@ -16,19 +15,14 @@ from tests.service.rest_harness import TOKEN
 from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for
 from tests.service.test_invocation_records import ADDRESS, AddressedPods
 
+pytestmark = pytest.mark.virtual_clock
+
 QUOTAS = {"*": {"functions": 3, "eventsPerSecond": 2, "secrets": 1, "tokens": 1}, "idle": {"functions": 0}}
 ORDER = {"type": "order.created", "data": {}, "source": "ci"}
 
 
 @pytest.fixture
-def clock(monkeypatch):
-    clock = SimpleNamespace(now=1000.0)
-    monkeypatch.setattr(app, "time", SimpleNamespace(monotonic=lambda: clock.now, time=app.time.time))
-    return clock
-
-
-@pytest.fixture
-def world(make, clock):
+def world(make):
     world = make(settings={"tenants": TenantSettings(quotas=json.dumps(QUOTAS))})
     world.write_tokens(*TOKEN_FILE)
     for tenant in ("acme", "shop"):
@@ -52,7 +46,7 @@ async def put_secret(world, function, key="KEY", **params):
     )
 
 
-async def test_events_above_the_quota_get_429_until_it_refills(world, clock):
+async def test_events_above_the_quota_get_429_until_it_refills(world):
     responses = [await send(world) for _ in range(3)]
     assert [response.status_code for response in responses] == [202, 202, 429]
     assert responses[2].headers["retry-after"] == "1"
@@ -64,16 +58,16 @@ async def test_events_above_the_quota_get_429_until_it_refills(world, clock):
 
     assert (await send(world, SHOP)).status_code == 202
     assert (await send(world, TOKEN, structured(**ORDER, thirdpartyid="acme"))).status_code == 202
-    clock.now += 0.5
+    await asyncio.sleep(0.5)
     assert (await send(world)).status_code == 202
 
 
-async def test_batch_is_accepted_or_rejected_as_a_whole(world, clock):
+async def test_batch_is_accepted_or_rejected_as_a_whole(world):
     six = batch(*(event(**ORDER, id=str(number)) for number in range(6)))
     await send(world)
     assert ((await send(world, message=six)).status_code, len(world.starts.sent)) == (429, 1)
 
-    clock.now += 0.5
+    await asyncio.sleep(0.5)
     assert ((await send(world, message=six)).status_code, len(world.starts.sent)) == (202, 7)
     assert (await send(world)).headers["retry-after"] == "3"
 
@@ -85,7 +79,7 @@ async def test_tenant_can_delete_a_function_while_events_use_up_the_quota(world)
     assert (await send(world, message=deletion)).is_success
 
 
-async def test_functions_share_the_quota_with_credentials(make, clock):
+async def test_functions_share_the_quota_with_credentials(make):
     pods = AddressedPods()
     pods.add("pod", HELLO, ADDRESS)
     settings = {"environment": "dev", "tenants": TenantSettings(quotas=json.dumps(QUOTAS))}
@@ -141,7 +135,7 @@ async def test_token_quota_applies_to_each_tenant(world):
     assert "the tokens quota of tenant acme is 1; it already has 1; revoke a token" in responses[1].text
 
 
-async def test_tenants_command_shows_usage_and_limits(world, terminal, clock):
+async def test_tenants_command_shows_usage_and_limits(world, terminal):
     world.specify(function=HELLO, image="registry.test/other:1")
     world.start(function=FunctionId("shop", "p1"))
     await put_secret(world, HELLO)
@@ -153,7 +147,7 @@ async def test_tenants_command_shows_usage_and_limits(world, terminal, clock):
         ["idle", "0/0", "0", "0/100", "0", "0/10", "0/2", "0/1", "0/1"],
         ["shop", "1/3", "10", "0/100", "1", "0/10", "0/2", "0/1", "0/1"],
     ]
-    clock.now += WINDOW_SECONDS
+    await asyncio.sleep(WINDOW_SECONDS)
     (acme,) = json.loads((await kn("tenants", "--tenant", "acme", "-o", "json"))[1])
     assert acme["quotas"]["instances"] == {"used": 10, "limit": None}
     assert acme["quotas"]["eventsPerSecond"] == {"used": 0, "limit": 2}

@@ -25,6 +25,8 @@ from tests.service.rest_harness import TOKEN, bearer
 from tests.service.shop_harness import WORKS
 from tests.service.tenant_harness import ACME, CORRELATION_ID, HELLO, SHOP, client_for, two_tenants
 
+pytestmark = pytest.mark.virtual_clock
+
 MISSING = {
     "parser_id": "missing",
     "build_id": "build-00000000",

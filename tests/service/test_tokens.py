@@ -1,5 +1,6 @@
 """Tests API tokens: the token file, permissions for events and details that require a token."""
 
+import asyncio
 import base64
 import contextlib
 import json
@@ -249,6 +250,7 @@ async def test_function_receives_invocation_secret_only_in_token(caller, refunds
     assert secret not in body
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize("streams", [True, False], ids=["stream", "wait"])
 @cases(
     token_removed=(False, "", 0, True),
@@ -258,10 +260,7 @@ async def test_function_receives_invocation_secret_only_in_token(caller, refunds
     session_over=(True, f"{TOKEN} rights=deploy", 13, True),
     tokens_have_no_end=(False, f"{TOKEN} rights=deploy", 13, False),
 )
-async def test_long_response_stops_when_access_is_revoked(
-    by_session, line, hours, ends, tokens, monkeypatch, streams
-):
-    monkeypatch.setattr(routing, "RECHECK_AFTER_SECONDS", -1)
+async def test_long_response_stops_when_access_is_revoked(by_session, line, hours, ends, tokens, streams):
     tokens.write_text(f"{TOKEN} rights=deploy ")
     sessions = Sessions(token_store := Tokens(tokens), clock := Clock())
     name, value = ("cookie", f"{COOKIE}={sessions.create(TOKEN)}") if by_session else bearer(TOKEN).popitem()
@@ -270,6 +269,7 @@ async def test_long_response_stops_when_access_is_revoked(
         yield "before"
         tokens.write_text(line)
         clock.now += hours * 3600
+        await asyncio.sleep(routing.RECHECK_AFTER_SECONDS)
         yield "after"
 
     async def handle(request):

@@ -124,14 +124,13 @@ async def test_unsampled_trace_is_propagated_not_exported(world, collector):
     assert job_traceparent(world).split("-")[1::2] == [TRACE_ID, "00"]
 
 
-async def test_unavailable_collector_does_not_block_events(world, unused_tcp_port, monkeypatch):
-    assert app.MAX_FLUSH_SECONDS < 8
-    monkeypatch.setattr(app, "MAX_FLUSH_SECONDS", 0.1)
-    async with traced_client(world, f"http://127.0.0.1:{unused_tcp_port}") as client:
+@pytest.mark.virtual_clock
+async def test_unavailable_collector_does_not_block_events(world, nobody):
+    async with traced_client(world, nobody) as client:
         assert (await client.post_event(binary(START, IDS))).status_code == 200
         started_at = time.monotonic()
 
-    assert time.monotonic() - started_at < 3
+    assert time.monotonic() - started_at == pytest.approx(app.MAX_FLUSH_SECONDS, abs=0.1)
 
 
 async def test_notification_spans_are_sampled_and_rate_limited(world, collector, monkeypatch):

@@ -168,9 +168,11 @@ def test_create_rejects_existing_file(tmp_path: Path) -> None:
     assert backend.read("locks/1.json") == b"mine"
 
 
-def test_unreachable_server_error_names_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreachable_server_error_names_url(
+    s3_credentials: None, monkeypatch: pytest.MonkeyPatch, nobody: str
+) -> None:
     monkeypatch.setattr("kn_common.state_storage.s3.ATTEMPTS", 1)
-    backend = s3server.open_s3_backend(s3server.url("http://127.0.0.1:9", "bucket", "pre"))
+    backend = s3server.open_s3_backend(s3server.url(nobody, "bucket", "pre"))
 
     with pytest.raises(BackendError, match=r"cannot read s3://bucket/pre/a: Could not connect"):
         backend.read("a")

@@ -6,22 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from kn_common.state_storage import lock_leases, locks
+from kn_common.state_storage import locks
 from kn_common.state_storage.backend import open_backend
 from kn_common.state_storage.errors import BackendError
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import REAL
+from kn_common.state_storage.system import System
 from tests.waiting import eventually
 
 STACK = StackRef("proj", "dev")
-
-
-@pytest.fixture
-def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Renew locks a thousand times as often."""
-    monkeypatch.setattr(lock_leases, "_RENEW_SECONDS", 0.01)
 
 
 class TouchCountingBackend(FileBackend):
@@ -41,10 +35,13 @@ class TouchCountingBackend(FileBackend):
         return super().touch(key, durable=durable)
 
 
-def simulate_suspension(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
-    """Advance this process's monotonic clock by `seconds`."""
-    now = REAL.monotonic()
-    monkeypatch.setattr(REAL, "monotonic", lambda: now + seconds)
+class SuspendableSystem(System):
+    """A system whose clock can jump while none of its threads runs."""
+
+    suspended_seconds = 0
+
+    def monotonic(self) -> float:
+        return super().monotonic() + self.suspended_seconds
 
 
 def test_storage_reports_age_of_touched_file(url: str) -> None:
@@ -74,7 +71,7 @@ def test_age_counts_from_last_touch(tmp_path: Path) -> None:
     assert [file.name for file in path.parent.iterdir()] == ["a.json"]
 
 
-@pytest.mark.usefixtures("quick")
+@pytest.mark.virtual_clock
 def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path: Path) -> None:
     backend = TouchCountingBackend(tmp_path)
 
@@ -87,7 +84,7 @@ def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path
         assert backend.touches == touched
 
 
-@pytest.mark.usefixtures("quick")
+@pytest.mark.virtual_clock
 def test_a_lock_is_not_given_back_while_it_is_being_touched(tmp_path: Path) -> None:
     """If the storage touches by copying, a touch after the deletion would recreate the lock."""
     backend = TouchCountingBackend(tmp_path)
@@ -110,22 +107,22 @@ def test_a_lock_is_not_given_back_while_it_is_being_touched(tmp_path: Path) -> N
     assert backend.list(STACK.locks_folder) == []
 
 
-def test_suspended_process_continues_if_lock_exists(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    storage = Storage(open_backend(url))
+def test_suspended_process_continues_if_lock_exists(url: str) -> None:
+    storage = Storage(open_backend(url), system=(system := SuspendableSystem()))
 
     with storage.locked(STACK):
-        simulate_suspension(monkeypatch, 100)
+        system.suspended_seconds = 100
         storage.save(STACK, b"{}")
 
     assert storage.load(STACK) == b"{}"
 
 
-def test_suspended_process_stops_if_lock_was_deleted(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    storage = Storage(open_backend(url))
+def test_suspended_process_stops_if_lock_was_deleted(url: str) -> None:
+    storage = Storage(open_backend(url), system=(system := SuspendableSystem()))
     with storage.locked(STACK):
         storage.save(STACK, b'"before"')
         locks.break_all(storage.backend, STACK)
-        simulate_suspension(monkeypatch, 100)
+        system.suspended_seconds = 100
 
         with pytest.raises(BackendError, match=r"was deleted while this process was suspended for 1\d\d s"):
             storage.save(STACK, b'"after"')
@@ -133,18 +130,16 @@ def test_suspended_process_stops_if_lock_was_deleted(url: str, monkeypatch: pyte
     assert storage.load(STACK) == b'"before"'
 
 
-@pytest.mark.usefixtures("quick")
-def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.virtual_clock
+def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(tmp_path: Path) -> None:
     backend = TouchCountingBackend(tmp_path)
-    storage = Storage(backend)
+    storage = Storage(backend, system=(system := SuspendableSystem()))
 
     with storage.locked(STACK):
         storage.cancel(STACK)
         touches_before = backend.touches
         eventually(lambda: backend.touches > touches_before + 1)
-        simulate_suspension(monkeypatch, 100)
+        system.suspended_seconds = 100
         storage.save(STACK, b"{}")
 
     assert storage.load(STACK) == b"{}"

@@ -14,11 +14,11 @@ from botocore.response import StreamingBody
 from automation.adapters.s3 import S3Store, create_client
 from components.settings.storage import StorageSettings
 from kn_common.state_storage import s3_client, s3_retries
-from kn_common.state_storage.system import REAL
 from tests import s3server
 from tests.automation.storage import CONTEXTS, s3_settings
 from tests.certificates import Certificate
 from tests.servers import serve_in_thread
+from tests.waiting import eventually
 
 EMPTY_KEYS = {"access_key_id": "", "secret_access_key": ""}
 
@@ -90,12 +90,6 @@ CREDENTIAL_RESPONSES = {
         "</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
     ),
 }
-
-
-@pytest.fixture(autouse=True)
-def no_pauses(monkeypatch):
-    """Remove botocore's random retry delays, which can last several seconds."""
-    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
 
 
 @pytest.fixture
@@ -199,10 +193,10 @@ def test_refreshes_credentials_within_ten_minutes(opened, server):
 
 
 @pytest.mark.parametrize("spared", [False, True])
-def test_honors_proxy_environment_variables(opened, server, monkeypatch, spared):
+def test_honors_proxy_environment_variables(opened, server, monkeypatch, spared, nobody):
     for name in ("http_proxy", "no_proxy", "NO_PROXY"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setenv("HTTP_PROXY", "http://127.0.0.1:1" if spared else server.url)
+    monkeypatch.setenv("HTTP_PROXY", nobody if spared else server.url)
     if spared:
         monkeypatch.setenv("NO_PROXY", "elsewhere.test,127.0.0.1")
     endpoint = server.url if spared else "http://s3.test"
@@ -211,6 +205,7 @@ def test_honors_proxy_environment_variables(opened, server, monkeypatch, spared)
     assert server.requests[0][1] == f"{'' if spared else endpoint}/{CONTEXTS}/key"
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize("authority", [False, True])
 def test_trusts_certificate_from_ca_bundle(server, opened, monkeypatch, tmp_path, authority):
     trusted = Certificate(tmp_path, "localhost", authority=authority)
@@ -243,15 +238,15 @@ def test_falls_back_for_keys_obstore_would_normalize(opened, server):
     assert len(botocore_requests) == 4
 
 
-def test_falls_back_temporarily_after_bucket_failure(opened, server, monkeypatch):
+@pytest.mark.virtual_clock
+def test_falls_back_temporarily_after_bucket_failure(opened, server):
     objects = opened(server.url)
 
     with pytest.raises(ClientError):
         objects.get(CONTEXTS, "busy")
     botocore_requests = record_botocore_requests(objects)
     assert objects.get(CONTEXTS, "key") == b"data"
-    later = time.monotonic() + s3_client.FALLBACK_SECONDS
-    monkeypatch.setattr(REAL, "monotonic", lambda: later)
+    time.sleep(s3_client.FALLBACK_SECONDS)
     assert objects.get(CONTEXTS, "key") == b"data"
     assert len(botocore_requests) == 1
 
@@ -264,14 +259,14 @@ def test_forked_process_can_remove_contexts(server):
     if not child:
         store.remove_context("after")
         os._exit(0)
-    deadline = time.monotonic() + 30
-    while (wait_result := os.waitpid(child, os.WNOHANG))[0] == 0 and time.monotonic() < deadline:
-        time.sleep(0.01)
-    if not wait_result[0]:
+    try:
+        _, status = eventually(lambda: os.waitpid(child, os.WNOHANG), until=any)
+    except AssertionError:
         os.kill(child, 9)
         os.waitpid(child, 0)
+        raise
 
-    assert wait_result == (child, 0)
+    assert status == 0
     assert [path for _, path, _ in server.requests] == [f"/{CONTEXTS}/before", f"/{CONTEXTS}/after"]
     store.close()
 

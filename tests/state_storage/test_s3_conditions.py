@@ -13,6 +13,8 @@ from tests import s3server
 from tests.servers import serve_in_thread
 from tests.waiting import eventually
 
+pytestmark = [pytest.mark.virtual_clock, pytest.mark.usefixtures("s3_credentials")]
+
 KEY = "stack.json"
 
 
@@ -87,12 +89,6 @@ class _Handler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         pass
-
-
-@pytest.fixture(autouse=True)
-def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
-    monkeypatch.setattr("kn_common.state_storage.s3._CONDITIONAL_DELAYS", (0.0,) * 4)
 
 
 @pytest.mark.parametrize(

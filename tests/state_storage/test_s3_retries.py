@@ -10,6 +10,8 @@ from kn_common.state_storage import s3, s3_retries
 from kn_common.state_storage.errors import BackendError
 from tests import s3server
 
+pytestmark = pytest.mark.virtual_clock
+
 
 class FaultInjector:
     """Returns an error for one in `every` requests, up to `times` times."""
@@ -35,14 +37,7 @@ class _Raw(io.BytesIO):
         yield self.read()
 
 
-@pytest.fixture
-def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep the number of retries, but remove the delays."""
-    monkeypatch.setattr("kn_common.state_storage.s3_retries.DURABLE_DELAYS", (0.0,) * 10)
-    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
-
-
-def test_write_survives_transient_errors(s3_url: str, patient: None) -> None:
+def test_write_survives_transient_errors(s3_url: str) -> None:
     backend = s3server.open_with_boto3(s3_url)
     injector = FaultInjector(backend, 503, "SlowDown", times=20)
 
@@ -52,7 +47,7 @@ def test_write_survives_transient_errors(s3_url: str, patient: None) -> None:
     assert backend.read("a") == b"data"
 
 
-def test_gives_up_after_persistent_errors(s3_url: str, patient: None) -> None:
+def test_gives_up_after_persistent_errors(s3_url: str) -> None:
     backend = s3server.open_with_boto3(s3_url)
     injector = FaultInjector(backend, 500, "InternalError", times=10_000)
 
@@ -66,7 +61,7 @@ def test_gives_up_after_persistent_errors(s3_url: str, patient: None) -> None:
     assert injector.refused - write_attempts <= s3_retries.ATTEMPTS
 
 
-def test_tolerates_failure_of_every_third_request(s3_url: str, patient: None) -> None:
+def test_tolerates_failure_of_every_third_request(s3_url: str) -> None:
     backend = s3server.open_with_boto3(s3_url)
     injector = FaultInjector(backend, 503, "SlowDown", times=10_000, every=3)
     FaultInjector(backend, 404, "NoSuchKey", times=10_000)  # the remaining requests then need no server
@@ -75,7 +70,7 @@ def test_tolerates_failure_of_every_third_request(s3_url: str, patient: None) ->
     assert injector.refused > 200
 
 
-def test_does_not_retry_access_denied(s3_url: str, patient: None) -> None:
+def test_does_not_retry_access_denied(s3_url: str) -> None:
     backend = s3server.open_with_boto3(s3_url)
     injector = FaultInjector(backend, 403, "AccessDenied", times=10_000)
 

@@ -1,4 +1,4 @@
-"""Mock servers for adapter tests, and botocore without retry delays."""
+"""Mock servers for adapter tests."""
 
 import contextlib
 
@@ -6,13 +6,6 @@ import pytest
 
 from tests.automation.failing_proxy import proxy
 from tests.tinyserver import TinyServer
-
-
-@pytest.fixture(autouse=True)
-def no_pauses(monkeypatch):
-    """Disables botocore's random retry delays, which can last seconds."""
-    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
-    monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0.0)
 
 
 @pytest.fixture

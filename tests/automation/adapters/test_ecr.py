@@ -18,6 +18,8 @@ from tests.automation.factories import approving, dry
 from tests.automation.failing_proxy import proxy
 from tests.automation.tables import cases, expect_error
 
+pytestmark = pytest.mark.virtual_clock
+
 ACCOUNT, REGION = "123456789012", "eu-west-1"
 REGISTRY = f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com"
 IMAGES, MINIO = f"{REGISTRY}/knative-lambdas", StorageSettings(endpoint="http://minio.test")

@@ -2,6 +2,7 @@
 
 import contextlib
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -18,7 +19,7 @@ from automation.adapters.http.proxy import proxied_pool
 from automation.calls.messages import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import CircuitBreaker, EventRejected
+from automation.outbox.outbox import EventRejected
 from components.settings.delivery import DeliverySettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, expect_error
@@ -46,14 +47,13 @@ def test_classifies_statuses_as_retryable_or_permanent(statuses, error, server, 
         dead_letters.store({}, b"")
 
 
-def test_scheduler_breaker_opens_after_five_failures(server, closed, monkeypatch):
-    monkeypatch.setattr(
-        event_sinks, "CircuitBreaker", partial(CircuitBreaker, clock=lambda: times[len(tries)])
-    )
-    times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Response(503)
+@pytest.mark.virtual_clock
+def test_scheduler_breaker_opens_after_five_failures(server, closed):
+    tries, server.handler = [], lambda _: Response(503)
     webhook = event_sinks.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
-    for _ in times:
+    for seconds in (*[0] * 8, 59.9, 0.1):
+        time.sleep(seconds)
         with pytest.raises(DependencyUnavailable):
             webhook.send(MESSAGE)
         tries.append(len(server.requests))
@@ -99,16 +99,19 @@ def test_sink_error_has_the_message_without_its_json(server, closed):
         closed(HttpSink(server.url, 5)).send(MESSAGE)
 
 
-def test_only_one_sender_waits_during_an_outage(server, closed, monkeypatch):
-    monkeypatch.setattr(event_sinks, "_SLOW_FAILURE_SECONDS", 0)
+@pytest.mark.virtual_clock
+def test_only_one_sender_waits_during_an_outage(server, closed):
     sink, arrived, recovered = closed(FailFastSink(server.url, 30, 2)), threading.Event(), threading.Event()
 
-    def respond_after_recovery(request):
+    def respond(request):
+        if len(server.requests) == 1:
+            time.sleep(event_sinks._SLOW_FAILURE_SECONDS)
+            return Response(503, {"error": "away"})
         arrived.set()
         recovered.wait(30)
         return Response(202)
 
-    server.answers, server.handler = [Response(503, {"error": "away"})], respond_after_recovery
+    server.handler = respond
     with expect_error("away", DependencyUnavailable):
         sink.send(MESSAGE)
     with ThreadPoolExecutor(1) as pool:
@@ -171,7 +174,8 @@ def test_slow_response_times_out(faults, closed):
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_reachability_depends_on_gateway_response(how, why, faults, closed, monkeypatch):
-    monkeypatch.setattr(function_client, "_PROBE_TIMEOUT", 30 if why else 0.2)
+    if how(faults) == faults.stall:
+        monkeypatch.setattr(function_client, "_PROBE_TIMEOUT", 0.1)  # real time: a socket timeout
     faults.fail("GET", "/health", how(faults))
     obstacle = closed(gateway(faults.url)).unreachable_reason(NAME)
     assert (bool(obstacle), why in obstacle) == (bool(why), True)

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import threading
+import time
 from collections import Counter
 
 import pytest
@@ -14,6 +15,8 @@ from automation.events.model import FunctionId
 from kn_common.kubernetes_client.rest import Client, Gone, Unreachable
 from tests.automation.adapters.test_kubernetes import cluster, labels_for  # noqa: F401
 from tests.waiting import eventually
+
+pytestmark = pytest.mark.virtual_clock
 
 ADDRESS = "10.244.0.7"
 FUNCTION = {"name": "function", "image": "registry.test/x", "env": [{"name": "DURABLE", "value": "true"}]}
@@ -87,8 +90,6 @@ class Pods:
 
 @pytest.fixture
 def pods(cluster, monkeypatch):  # noqa: F811
-    monkeypatch.setattr(pod_watch, "WATCH_SECONDS", 1)
-    monkeypatch.setattr(pod_watch, "_LATE_SECONDS", 60)
     yield (pods := Pods(cluster, Network(monkeypatch)))
     pods.network.delivers_events.set()
     pods.adapter.close()
@@ -148,13 +149,13 @@ def test_new_pod_is_found_before_its_event(pods, phase):
     assert pods.names(address=ADDRESS) == ["a"]
 
 
-def test_address_is_known_only_during_a_short_outage(pods, monkeypatch):
+def test_address_is_known_only_during_a_short_outage(pods):
     pods.add("a")
     pods.wait_for_copy("a")
     eventually(lambda: pods.adapter.pods(None)[0]["status"].get("podIP"))
     pods.network.fail(watch=Unreachable("down"), list=Unreachable("down"))
     assert pods.names(address=ADDRESS) == ["a"]
-    monkeypatch.setattr(pod_watch, "TRUST_SECONDS", 0)
+    time.sleep(pod_watch.TRUST_SECONDS)
     with pytest.raises(DependencyUnavailable):
         pods.names(address=ADDRESS)
 

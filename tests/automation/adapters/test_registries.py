@@ -65,10 +65,10 @@ def test_resolves_tag_or_digest(name, status, said, found, faults):
     assert oci(faults).has_image(f"r.test/functions{name}") is (found and bool(found.digest))
 
 
-def test_check_fails_only_if_the_registry_is_down(faults):
+def test_check_fails_only_if_the_registry_is_down(faults, nobody):
     faults.fail("GET", "/v2/", faults.respond_with(401, b""))
     oci(faults).check()
-    closed_port = SimpleNamespace(address="127.0.0.1:1")
+    closed_port = SimpleNamespace(address=nobody.removeprefix("http://"))
     with pytest.raises(DependencyUnavailable, match="did not respond: Connection refused"):
         oci(closed_port).check()
 

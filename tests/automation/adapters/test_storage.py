@@ -28,6 +28,8 @@ from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
 
+pytestmark = pytest.mark.virtual_clock
+
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
@@ -256,7 +258,8 @@ def failing(client, closed, monkeypatch):
     with proxy(client.meta.endpoint_url) as (failing_proxy, url):
 
         def make(request, how, times=1_000_000):
-            monkeypatch.setattr(s3, "_READ_SECONDS", 0.1 if how == "stall" else 30)  # five times
+            if how == "stall":
+                monkeypatch.setattr(s3, "_READ_SECONDS", 0.1)  # real time: a socket timeout
             fault = getattr(failing_proxy, how) if isinstance(how, str) else failing_proxy.s3_error(*how)
             failing_proxy.fail(*request.split(), fault, times)
             return closed(S3Store(s3_settings(url, source_bucket=OURS, context_bucket=BUILDS)))

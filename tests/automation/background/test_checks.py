@@ -6,7 +6,8 @@ import time
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
-from automation.background import environment_checks
+import pytest
+
 from automation.background.environment_checks import NetworkPolicyCheck, ReadinessChecks, TopologyRetries
 from automation.background.health_monitor import HealthMonitor
 from automation.calls.invoker import ProcessExits
@@ -18,20 +19,20 @@ from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
 
 
-async def test_hanging_dependency_does_not_block_others(monkeypatch):
+@pytest.mark.virtual_clock
+async def test_hanging_dependency_does_not_block_others():
     dependencies = ReadinessChecks({"storage": (back := threading.Event()).wait, "state": lambda: None})
     try:
-        for seconds in (*[0.001] * 40, 1):  # more often than the event loop has threads
-            monkeypatch.setattr(environment_checks, "READINESS_TIMEOUT_SECONDS", seconds)
+        for _ in range(41):  # more often than the event loop has threads
             unavailable = await dependencies.states()
     finally:
         back.set()
-    monkeypatch.setattr(environment_checks, "READINESS_TIMEOUT_SECONDS", 20)
-    assert unavailable == {"storage": "no response within 1 seconds", "state": "ok"}
+    assert unavailable == {"storage": "no response within 2.5 seconds", "state": "ok"}
     assert await dependencies.states() == {"storage": "ok", "state": "ok"}
     dependencies.close()
 
 
+@pytest.mark.virtual_clock
 @cases(
     open=(None, 10, "ignored"),
     closed=(TimeoutError, 10, "enforced"),
@@ -41,9 +42,9 @@ async def test_hanging_dependency_does_not_block_others(monkeypatch):
 )
 def test_detects_network_policy_enforcement(error, seconds, seen, monkeypatch):
     cursor, connect = MemoryScanCursor(), MagicMock(side_effect=error)
-    check, began = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock()), time.monotonic()
+    check = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock())
     monkeypatch.setattr(socket, "create_connection", connect)
-    monkeypatch.setattr(time, "monotonic", lambda: began + seconds)
+    time.sleep(seconds)
     assert (check.run_once(), cursor.position().last) == (bool(seen), seen)
     assert [call.args[0] for call in connect.call_args_list] == [("rabbitmq.test", 15672)] * bool(seconds)
     assert (check.next_interval() is None) == bool(seen), "it is tried again soon until something is known"

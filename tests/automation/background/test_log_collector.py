@@ -1,6 +1,5 @@
 """The collector stores each pod log line once, even after pods or replicas end."""
 
-import time
 from unittest.mock import Mock, patch
 
 import pytest
@@ -14,6 +13,7 @@ from automation.logs import sources
 from automation.logs.sources import BucketLogStore
 from automation.runs.store import Query, RunStore
 from components.manifests import invocation_records
+from kn_common.state_storage.system import REAL, System
 from tests.automation.conftest import Clock
 from tests.automation.factories import FUNCTION
 from tests.automation.fakes import START_EPOCH, Pods, stamp
@@ -23,11 +23,23 @@ from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
 
 
+class PodTime(System):
+    """A system whose time of day stands still, at a `second` in the timestamps of the fake pods."""
+
+    def __init__(self, second):
+        super().__init__()
+        self.second = second
+
+    def time(self):
+        return START_EPOCH + self.second
+
+
 class CollectorHarness(Pods):
     """Pods, a bucket and a collecting replica."""
 
-    def __init__(self):
+    def __init__(self, system=REAL):
         super().__init__()
+        self.system = system
         self.objects, self.cursor, self.clock = MemoryObjects(), MemoryScanCursor(), Clock()
         self.kept, self.runs = BucketLogStore(self.objects), RunStore(self.objects, self.clock)
         self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
@@ -37,7 +49,9 @@ class CollectorHarness(Pods):
         return [pod | self.fields | {"metadata": pod["metadata"] | self.metadata} for pod in listed]
 
     def replica(self):
-        return FunctionLogCollector(self, self.kept, self.runs.add, state, self.cursor, self.clock, Mock())
+        return FunctionLogCollector(
+            self, self.kept, self.runs.add, state, self.cursor, self.clock, Mock(), self.system
+        )
 
     def lines(self):
         return [line.text for line in self.kept.lines(FUNCTION, 0, 0)]
@@ -57,8 +71,9 @@ def world():
     its_container_ends=(lambda world: world.restart("a"), False),
     the_replica_ends=(lambda world: None, True),
 )
-def test_buffered_lines_are_flushed_on_termination(end, closes, world, monkeypatch):
-    monkeypatch.setattr(log_collector, "FLUSH_SECONDS", 10**9)
+def test_buffered_lines_are_flushed_on_termination(end, closes, world):
+    world.system = PodTime(2)
+    world.collector = world.replica()
     world.write("a", 1, "one")
     world.collector.run_once()
     world.write("a", 2, "last words")
@@ -70,12 +85,16 @@ def test_buffered_lines_are_flushed_on_termination(end, closes, world, monkeypat
     assert world.lines() == ["one", "last words"]
 
 
-def test_buffered_lines_are_flushed_by_age(world, monkeypatch):
-    for second, old, stored in ((60, time.time() - START_EPOCH - 50, []), (61, 0, ["at 60", "at 61"])):
-        monkeypatch.setattr(log_collector, "FLUSH_SECONDS", old)
-        world.write("a", second, f"at {second}")
+def test_buffered_lines_are_flushed_by_age(world):
+    world.system = PodTime(1)
+    world.collector = world.replica()
+    world.write("a", 1, "first")
+    for age, stored in ((log_collector.FLUSH_SECONDS - 1, 0), (log_collector.FLUSH_SECONDS, 1)):
+        world.system.second = 1 + age
+        world.write("a", 1 + age, f"after {age}")
         world.collector.run_once()
-        assert (world.lines(), world.stored("logs/")) == (stored, bool(stored))
+        assert world.stored("logs/") == stored
+    assert world.lines() == ["first", "after 59", "after 60"]
 
 
 def test_burst_is_stored_in_one_round(world, monkeypatch):

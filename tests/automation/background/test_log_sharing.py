@@ -7,11 +7,11 @@ from collections import Counter
 
 import pytest
 
-from automation.background import log_collector, log_gaps
+from automation.background import log_gaps
 from automation.background.log_collector import LEASE_DURATION, LOG_SECONDS
 from automation.events.model import FunctionId
 from automation.periodic_tasks import Position, TaskLease
-from tests.automation.background.test_log_collector import CollectorHarness
+from tests.automation.background.test_log_collector import CollectorHarness, PodTime
 from tests.automation.tables import cases
 
 FUNCTIONS = [FunctionId("acme", f"f{number}") for number in range(60)]
@@ -22,7 +22,7 @@ class Fleet(CollectorHarness):
     """One pod for each function. Every pod writes a line before each poll."""
 
     def __init__(self):
-        super().__init__()
+        super().__init__(PodTime(0))  # lines stay in the buffers
         self.second, self.printed = 0, Counter()
 
     def poll(self, *replicas):
@@ -47,8 +47,7 @@ class Fleet(CollectorHarness):
 
 
 @pytest.fixture
-def fleet(monkeypatch):
-    monkeypatch.setattr(log_collector, "FLUSH_SECONDS", 10**9)  # lines stay in the buffers
+def fleet():
     yield (fleet := Fleet())
     fleet.runs.close()
 

@@ -309,8 +309,8 @@ def test_exits_are_remembered_for_a_day():
     assert ends.last_before(NAME, old) is ends.last_before("other", now) is None
 
 
-def test_waits_for_kubernetes_to_report_exit(monkeypatch):
-    monkeypatch.setattr(invoker, "_PAUSE_SECONDS", 0)
+@pytest.mark.virtual_clock
+def test_waits_for_kubernetes_to_report_exit():
     ends = ProcessExits(
         pods := Mock(side_effect=[UNAVAILABLE, [], [terminated_pod(3, labels={SERVICE: NAME})]])
     )

@@ -91,14 +91,13 @@ def test_quantiles_match_prometheus(level, calls, expected):
     assert quantile(level, buckets) == pytest.approx(expected, nan_ok=True)
 
 
-async def test_results_are_cached_and_waits_are_bounded(monkeypatch):
+@pytest.mark.virtual_clock
+async def test_results_are_cached_and_waits_are_bounded():
     source, released = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
     readers = InvocationStatistics(source)
-    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 60)
     assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
-    monkeypatch.setattr(statistics, "CACHE_SECONDS", -1)
+    await asyncio.sleep(statistics.CACHE_SECONDS)
     assert await readers.of(HELLO) == 2
-    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 0.01)
     source.history = lambda function: released.wait(10)
     with pytest.raises(DependencyUnavailable, match="computed; retry in a few seconds"):
         await readers.of(OTHER)

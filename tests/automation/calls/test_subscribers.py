@@ -115,8 +115,8 @@ def test_subscribers_are_unique_and_update_independently():
     assert (index.matching(event()), index.may_match("order.sent"), index.types_of("acme")) == ([], False, [])
 
 
-def test_watcher_syncs_before_routing(monkeypatch):
-    monkeypatch.setattr(chains, "_INITIAL_BACKOFF_SECONDS", 0.01)
+@pytest.mark.virtual_clock
+def test_watcher_syncs_before_routing():
     outage, changes, index = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
     lists = [outage, outage, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
     cluster = Mock(list_all=Mock(side_effect=lists), watch=lambda *_: iter(changes.get, None))

@@ -1,6 +1,7 @@
 """Tests the consumer's HTTP client against servers that respond in unusual ways."""
 
 import asyncio
+import time
 
 import pytest
 import pytest_asyncio
@@ -36,9 +37,9 @@ async def exchange():
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
-        async def run(*parts_of_responses, seconds=20):
+        async def run(*parts_of_responses):
             scripts.extend(parts_of_responses)
-            responses = [await client.request("POST", url, {}, b"", seconds) for _ in parts_of_responses]
+            responses = [await client.request("POST", url, {}, b"", 20) for _ in parts_of_responses]
             return responses, len(connections)
 
         yield run
@@ -73,10 +74,27 @@ async def test_broken_response_has_status_zero(parts, reason, exchange):
     assert (broken.status, reason in broken.body, following.status) == (0, True, 200)
 
 
+@pytest.mark.virtual_clock
 async def test_times_out(exchange):
-    (response,), _ = await exchange([], seconds=0.5)
+    started_at = time.monotonic()
 
-    assert (response.status, response.body) == (0, b"no response within 0.5 seconds")
+    (response,), _ = await exchange([])
+
+    assert (response.status, response.body) == (0, b"no response within 20 seconds")
+    assert time.monotonic() - started_at == pytest.approx(20, abs=0.1)
+
+
+@pytest.mark.virtual_clock
+@pytest.mark.parametrize(("idle_seconds", "connections"), [(1.9, 1), (4, 2)])
+async def test_idle_connection_is_not_reused_when_its_server_may_close_it(
+    idle_seconds, connections, exchange
+):
+    await exchange([OK])
+    await asyncio.sleep(idle_seconds)
+
+    _, opened = await exchange([OK])
+
+    assert opened == connections
 
 
 async def test_large_response_keeps_only_its_status(exchange, monkeypatch):
@@ -87,9 +105,9 @@ async def test_large_response_keeps_only_its_status(exchange, monkeypatch):
     assert (response.status, response.headers) == (200, {})
 
 
-async def test_rejects_invalid_header_name():
+async def test_rejects_invalid_header_name(nobody):
     with pytest.raises(ValueError, match="not a valid header name"):
-        await HttpClient().request("POST", "http://127.0.0.1:1", {"a\r\nb": "c"}, b"", 1)
+        await HttpClient().request("POST", nobody, {"a\r\nb": "c"}, b"", 1)
 
 
 async def test_large_responses_of_one_tenant_are_read_in_turns():

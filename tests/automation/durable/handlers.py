@@ -4,14 +4,12 @@ import datetime
 import json
 import types
 
-from aws_durable_execution_sdk_python import durable_execution, state
+from aws_durable_execution_sdk_python import durable_execution
 from botocore.exceptions import ClientError
 
 from automation.durable.environment import InvocationOutcome
 from automation.durable.operations import CALLBACK, RequestRejected
 from automation.errors import PlatformError
-
-state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second
 
 ARN_PREFIX = "arn:aws:lambda:eu-west-1:000000000000:function:"
 CONTEXT = types.SimpleNamespace(aws_request_id="r", tenant_id=None)

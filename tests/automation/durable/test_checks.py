@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import logging
+import time
 
 import pytest
 from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
@@ -17,6 +18,8 @@ from automation.runs.record import run_id
 from tests.automation.durable.entries import LocalRun
 from tests.automation.durable.sample_function import DURABLE, SHIP, SampleFunction, newer
 from tests.automation.tables import cases
+
+pytestmark = pytest.mark.virtual_clock
 
 CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS
 NEWEST, SHIPS = "r2-lambda-acme-f", (CONTINUES, 'step "ship"')
@@ -194,16 +197,24 @@ async def test_run_changed_during_check_is_not_moved(shop):
 
 
 @cases(
-    ({"unfit": "too old"}, DURABLE, 60, "too old", [1]),
-    ({"functionName": "f"}, DURABLE, 60, "the function's image does not support replays", [1]),
-    (None, DURABLE, 0, "the check timed out", []),
-    (None, EMPTY_CONFIGURATION, 60, "the latest revision is not durable", [1]),
+    ({"unfit": "too old"}, DURABLE, "too old"),
+    ({"functionName": "f"}, DURABLE, "the function's image does not support replays"),
+    (None, EMPTY_CONFIGURATION, "the latest revision is not durable"),
 )
-async def test_unchecked_runs_report_reason(answer, newest, seconds, why, revisions, shop, monkeypatch):
-    monkeypatch.setattr(compatibility, "CHECK_TIMEOUT_SECONDS", seconds)
+async def test_unchecked_runs_report_reason(answer, newest, why, shop):
     shop.code[NEWEST], shop.configuration = lambda *arguments: answer, newest
-    assert verdicts_of(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
+    assert verdicts_of(await shop.checks.check(SHIP)) == [("not checked", why, 1, [1])]
     assert len(shop.calls) == bool(answer)
+
+
+async def test_check_stops_at_its_timeout(shop):
+    shop.begin(**{f"b{number}": {"price": number} for number in range(compatibility._BATCH_SIZE)})
+    shop.code[NEWEST] = lambda *arguments: (
+        time.sleep(compatibility.CHECK_TIMEOUT_SECONDS) or {"unfit": "slow"}
+    )
+
+    assert ("not checked", "the check timed out", 1, []) in verdicts_of(await shop.checks.check(SHIP))
+    assert len(shop.calls) == 1
 
 
 async def test_replay_requests_respect_size_limit(shop, monkeypatch):

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 import pytest
 from aws_durable_execution_sdk_python import durable_execution
 
-from automation.durable import runs as requests
 from automation.durable.operations import RequestRejected
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
@@ -18,6 +17,8 @@ from tests.automation.durable.handlers import Client, waiting_callbacks
 from tests.automation.durable.sample_function import SHIP, SampleFunction
 from tests.automation.tables import cases
 from tests.waiting import eventually
+
+pytestmark = pytest.mark.virtual_clock
 
 UNAVAILABLE = DependencyUnavailable("the storage is away")
 
@@ -127,16 +128,14 @@ def test_metrics_report_unsafe_storage(why, shop):
 
 
 @cases(
-    it_comes_back_in_time=(60, False, 4),
-    it_stays_away=(0, False, 1),
-    the_replica_ends_and_others_may_reach_it=(60, True, 1),
+    it_comes_back_in_time=(3, False, 4),
+    it_stays_away=(100, False, 41),
+    the_replica_ends_and_others_may_reach_it=(3, True, 1),
 )
-async def test_checkpoint_waits_for_unavailable_storage(patience, ends, tries, shop, runs, monkeypatch):
+async def test_checkpoint_waits_for_unavailable_storage(failures, ends, tries, shop, runs):
     """Without a response the SDK gives up, and the finished step would run again."""
-    monkeypatch.setattr(requests, "STORAGE_RETRY_SECONDS", patience)
-    monkeypatch.setattr(requests, "STORAGE_PAUSE_SECONDS", 0)
-    tried = Mock(side_effect=[UNAVAILABLE] * 3 + ["recorded"])
+    tried = Mock(side_effect=[UNAVAILABLE] * failures + ["recorded"])
     shop.executions.checkpoint = lambda *request: (ends and runs.close(0), tried())[1]
-    with pytest.raises(DependencyUnavailable) if tries == 1 else contextlib.nullcontext():
+    with pytest.raises(DependencyUnavailable) if tries <= failures else contextlib.nullcontext():
         assert await runs.checkpoint("r1", "t", []) == "recorded"
     assert tried.call_count == tries

@@ -15,13 +15,12 @@ from automation.durable import (
     handler_messages,
     invocation_slots,
     orchestrator,
-    run_state,
     timer_scanner,
 )
 from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import DUE, Journal, Timer
 from automation.durable.journal_entries import ANSWERED, BEGUN, CALLED, Entry
-from automation.durable.operations import RequestRejected, Update
+from automation.durable.operations import RequestRejected
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.wakeups import Wakeups
 from automation.errors import DependencyUnavailable
@@ -32,19 +31,9 @@ from tests.automation.durable.handlers import Client, Platform, begin_data, wait
 from tests.automation.tables import cases
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.virtual_clock
+
 SECOND, MAX_RESULT = Duration.from_seconds(1), "x" * (6 * 2**20 - 2)
-
-
-@pytest.fixture(autouse=True)
-def short_seconds(monkeypatch):
-    """Have a second take a tenth of one, as the SDK knows no shorter waits."""
-    seconds = Update.seconds
-    monkeypatch.setattr(Update, "seconds", lambda *arguments: seconds(*arguments) / 10)
-    monkeypatch.setattr(orchestrator, "WAIT_POLL_SECONDS", 0.02)
-    monkeypatch.setattr(
-        timer_scanner, "TAKEOVER_JITTER_SECONDS", 0.0
-    )  # replicas pick up a run at the same time
-    monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 0.05)
 
 
 class Replica(Orchestrator):
@@ -79,7 +68,7 @@ def replica(bucket):
     """Start a replica, with a `bucket` of its own that has the objects of all."""
     with contextlib.ExitStack() as started:
 
-        def replica(platform, every=0.03, own_bucket=None):
+        def replica(platform, every=orchestrator.DURABLE_SECONDS, own_bucket=None):
             return started.enter_context(
                 contextlib.closing(Replica(own_bucket or Bucket(bucket), platform, every))
             )
@@ -97,7 +86,7 @@ def goes_on(replica):
 @pytest.fixture
 def held(goes_on):
     """A function whose first call waits for `goes_on`."""
-    platform = Platform(f=lambda event, context: len(platform.calls) > 1 or goes_on.wait(60))
+    platform = Platform(f=lambda event, context: len(platform.calls) > 1 or goes_on.wait())
     return platform
 
 
@@ -165,10 +154,8 @@ def test_run_ends_with_result_or_error(handler, payload, status, said, replica, 
     assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
 
 
-def test_callback_times_out_after_last_heartbeat(replica, monkeypatch):
-    skipped_seconds = 0
-    monkeypatch.setattr(REAL, "time", lambda: time.time() + skipped_seconds)
-    config = CallbackConfig(heartbeat_timeout=Duration(6000))  # 600 seconds, because of `short_seconds`
+def test_callback_times_out_after_last_heartbeat(replica):
+    config = CallbackConfig(heartbeat_timeout=Duration(30))
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
     executions.start("r1", begin_data())
     (callback,) = eventually(lambda: executions.read("r1", waiting_callbacks))
@@ -176,9 +163,10 @@ def test_callback_times_out_after_last_heartbeat(replica, monkeypatch):
         executions.complete_callback(
             capability_keys.callback_id("r2", callback.id, "s"), "heartbeat", None, None
         )
+    time.sleep(20)
     executions.complete_callback(callback.callback_id, "heartbeat", None, None)
-    skipped_seconds = 600
-    assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
+    assert executions.wait("r1", 29).is_running
+    assert "Callback timed out" in executions.wait("r1", 2).error["ErrorMessage"]
     with pytest.raises(RequestRejected) as late:
         executions.complete_callback(callback.callback_id, "succeed", "yes", None)
     assert (late.value.status, late.value.kind) == (400, "CallbackTimeoutException")
@@ -186,7 +174,7 @@ def test_callback_times_out_after_last_heartbeat(replica, monkeypatch):
 
 def test_duplicate_events_start_one_run(replica, bucket):
     platform = Platform(f=waiting)
-    first, second = replica(platform, 0.1), replica(platform, 0.1)
+    first, second = replica(platform), replica(platform)
     assert [instance.start("r1", begin_data(payload=1)).id for instance in (first, second, first)] == [
         "r1"
     ] * 3
@@ -203,8 +191,17 @@ def test_racing_replicas_invoke_once(replica, bucket):
     platform, runs = Platform(f=lambda event, context: event), {f"r{number}": number for number in range(40)}
     for run, number in runs.items():
         add_orphaned_run(bucket, run, -0.5, payload=number)
-    for instance in (replica(platform), replica(platform)):
+
+    def delay_claim(*request):
+        """Let the other replica reach the same write, whatever its jitter."""
+        if '"called"' in str(request):
+            claims.append(request[1])
+            time.sleep(timer_scanner.TAKEOVER_JITTER_SECONDS)
+
+    claims = []
+    for instance in [replica(platform, own_bucket=Bucket(bucket, delay_claim)) for _ in range(2)]:
         assert {run: int(instance.wait(run, 60).result) for run in runs} == runs
+    assert len(claims) > len(set(claims)), "the replicas must race"
     assert sorted(platform.calls) == sorted(runs)
 
 
@@ -218,17 +215,16 @@ def test_invocation_finishes_during_shutdown(replica, held, goes_on):
 @cases(
     its_function_tells_the_end=(60, "1", "1", 1),
     it_may_still_go_on=(60, None, None, 1),
-    its_time_is_over=(0.2, None, "true", 2),
+    its_time_is_over=(10, None, "true", 2),
 )
-def test_detached_invocation_is_not_duplicated(longest, told, result, calls, replica, held, monkeypatch):
-    monkeypatch.setattr(orchestrator, "CLOCK_SKEW_SECONDS", 0.0)
+def test_detached_invocation_is_not_duplicated(longest, told, result, calls, replica, held):
     held.invocation_timeout = lambda execution: longest
-    token = start_invocation(first := replica(held, 0.5), held)
+    token = start_invocation(first := replica(held), held)
     first.close()
     other = replica(held)
     if told:
         other.report("r1", token, {"Status": "SUCCEEDED", "Result": told})
-    run = other.wait("r1", 60 if result else 0.3)
+    run = other.wait("r1", 60 if result else 45)
     assert (run.result, run.failures, len(held.calls)) == (result, 0, calls)
     with pytest.raises(RequestRejected) if result else contextlib.nullcontext():
         other.report("r1", token)
@@ -283,19 +279,21 @@ def test_storage_timeouts_do_not_repeat_invocation(replica, bucket, kind, takes)
             lost.append(takes and bucket.create(key, body))
             raise DependencyUnavailable("there was no answer")
 
-    run = run_on(replica(platform, 0.01, Bucket(bucket, silent)))
+    run = run_on(replica(platform, own_bucket=Bucket(bucket, silent)))
     assert (run.status, run.result, platform.calls) == ("SUCCEEDED", "1", ["r1"])
 
 
 def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
     monkeypatch.setattr(invocation_slots, "MAX_CONCURRENT_INVOCATIONS", 4)
     monkeypatch.setattr(timer_scanner, "MAX_SCHEDULED_TIMERS", 5)
-    platform = Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
+    platform = Platform(slow=lambda event, context: goes_on.wait(), quick=lambda event, context: event)
     for number in range(12):
         add_orphaned_run(bucket, f"s{number}", 60, by="", function="slow")
     add_orphaned_run(bucket, "q", 0, by="", function="quick")
     # Recording an invocation takes a moment, during which others must be recorded too.
-    replica(platform, 0.05, Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1)))
+    replica(
+        platform, own_bucket=Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1))
+    )
     eventually(lambda: "q" in platform.ended_runs and len(platform.calls) >= 3)
     assert len(platform.calls) == 3
     goes_on.set()
@@ -305,13 +303,12 @@ def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
 
 def test_full_replica_leaves_runs_to_others(replica, held, monkeypatch):
     monkeypatch.setattr(invocation_slots, "MAX_CONCURRENT_INVOCATIONS", 2)
-    full, _ = replica(held, 0.5), replica(free := Platform(f=lambda event, context: 1))
+    full, _ = replica(held), replica(free := Platform(f=lambda event, context: 1))
     start_invocation(full, held)
     assert (run_on(full, "r2").result, held.calls, free.calls) == ("1", ["r1"], ["r2"])
 
 
-def test_throttled_runs_resume_when_function_recovers(replica, monkeypatch):
-    monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 600.0)
+def test_throttled_runs_resume_when_function_recovers(replica):
     platform, slots = Platform(), threading.Semaphore(5)
 
     def invoke(*call):
@@ -321,7 +318,7 @@ def test_throttled_runs_resume_when_function_recovers(replica, monkeypatch):
         slots.release()
         return InvocationOutcome({"Status": "SUCCEEDED"})
 
-    platform.invoke, executions = invoke, replica(platform, 0.5)
+    platform.invoke, executions = invoke, replica(platform)
     for number in range(60):
         executions.start(f"r{number}", begin_data())
     # With backoff alone (1, 2, 4 … seconds), this would take 15 seconds.
@@ -356,12 +353,9 @@ def test_overdue_run_resumes_when_storage_returns(replica, bucket):
 
 
 def test_wakeups_fire_in_time_order():
-    done, now = [], time.time()
-    system = Mock(wraps=REAL, time=Mock(return_value=now))  # time stands still until all wakeups are added
-    wakeups = Wakeups(system)
-    for seconds in (3600, 0.1, 0.05, -5):
+    done, now, wakeups = [], time.time(), Wakeups(REAL)
+    for seconds in (3600, 10, 5, -5):
         wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
-    system.time.return_value = now + 1
-    eventually(lambda: len(done) == 3)
-    assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
+    time.sleep(11)
+    assert (done, len(wakeups)) == ([-5, 5, 10], 1)
     wakeups.close()

@@ -5,7 +5,7 @@ import json
 import uuid
 from dataclasses import replace
 from functools import partial
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
 
@@ -18,8 +18,7 @@ from automation.ports import ResourceGone
 from components.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
-from kn_common.kubernetes_client.rest import Client, Unreachable
-from kn_common.state_storage.system import REAL
+from kn_common.kubernetes_client.rest import AlreadyExists, Client, Unreachable
 from tests.automation.environments import settings
 from tests.automation.functions.test_function_program import BUILD, DEPLOYMENT, STATE
 from tests.automation.tables import cases
@@ -150,10 +149,20 @@ def test_waits_for_terminating_object(site, monkeypatch):
     site.server.merge(path := site.path("triggers"), {"metadata": {"finalizers": ["test.test/slow"]}})
     site.stacks.remove(STACK, expect=site.stacks.outputs(STACK).version)
     old = site.uid("triggers")
-    release = Mock(side_effect=lambda _: site.server.merge(path, {"metadata": {"finalizers": None}}))
-    monkeypatch.setattr(REAL, "sleep", release)
+    create, conflicts = Client.create, []
+
+    def release_on_second_conflict(*arguments, **query):
+        try:
+            return create(*arguments, **query)
+        except AlreadyExists as error:
+            conflicts.append(error)
+            if len(conflicts) == 2:
+                site.server.merge(path, {"metadata": {"finalizers": None}})
+            raise
+
+    monkeypatch.setattr(Client, "create", release_on_second_conflict)
     site.up(running())
-    assert release.called
+    assert len(conflicts) >= 2
     assert site.uid("triggers") != old
 
 

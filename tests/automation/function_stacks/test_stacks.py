@@ -1,5 +1,6 @@
 """Guarantees of a function's stack under process, storage and cluster failures."""
 
+import itertools
 import json
 import os
 import subprocess
@@ -241,15 +242,16 @@ def test_lock_taken_during_update_forces_retry(tmp_path):
         site.up(a="1")
 
 
+@pytest.mark.virtual_clock
 @cases(**WRITES)
-def test_paused_process_is_fenced(write, tmp_path, monkeypatch):
+def test_paused_process_is_fenced(write, tmp_path):
     late, other = StackHarness(tmp_path), StackHarness(tmp_path)
     late.up(a="1")
     other.cluster.objects, newer = late.cluster.objects, []
 
     def pause():
         late.age(130)
-        monkeypatch.setattr(REAL, "time", lambda: time.time() + 130)
+        time.sleep(130)
         write(other)
         newer.append(other.now.outputs)
 
@@ -379,15 +381,24 @@ def test_updates_in_place_where_allowed(version, kind, field, verb, left, site):
     assert (site.cluster.writes_to(kind)[-1], site.cluster.the(kind)["spec"]["x"]) == ((verb, "it"), left)
 
 
+@pytest.mark.virtual_clock
 @cases(
     (StackMoved, [0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32]),
     (StackBusy, [0.1, 0.2, 0.4]),
     *((error, []) for error in (DependencyUnavailable, DeployFailed, InvalidEvent)),
 )
-def test_retries_only_contention_with_jitter(error, least, pauses):
+def test_retries_only_contention_with_jitter(error, least):
+    attempt_times = []
+
+    def fail():
+        attempt_times.append(time.monotonic())
+        raise error("x")
+
     with pytest.raises(error):
-        retry_on_conflict(Mock(side_effect=error("x")), REAL)
-    assert all(minimum < pause <= 1.5 * minimum for minimum, pause in zip(least, pauses, strict=True))
+        retry_on_conflict(fail, REAL)
+    pauses = [later - earlier for earlier, later in itertools.pairwise(attempt_times)]
+    for minimum, pause in zip(least, pauses, strict=True):
+        assert minimum < pause < 1.51 * minimum
 
 
 def test_function_list_rereads_only_changed_stacks(world):

@@ -23,10 +23,11 @@ from tests.automation.logs.test_lines import logged
 from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
 
+pytestmark = pytest.mark.virtual_clock
+
 
 @pytest.fixture
-def pods(monkeypatch):
-    monkeypatch.setattr(queries, "PAUSE_SECONDS", 0)
+def pods():
     return Pods()
 
 
@@ -115,7 +116,7 @@ def test_retries_transient_failures_only(pods):
         following.read()
 
 
-def test_lost_node_omits_only_its_pods(pods, monkeypatch):
+def test_lost_node_omits_only_its_pods(pods):
     pods.write("a", 1, "lost")
     pods.write("b", 2, "one")
     pods.lost = {"a"}
@@ -127,7 +128,7 @@ def test_lost_node_omits_only_its_pods(pods, monkeypatch):
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
-    monkeypatch.setattr(REAL, "monotonic", lambda: time.monotonic() + 31)
+    time.sleep(queries.UNREADABLE_RETRY_SECONDS)
     assert texts(following.read()) == ["lost"]
 
 
@@ -236,8 +237,13 @@ async def test_search_deduplicates_and_respects_period(find, kept, pods):
         await find(4 * HOUR, HOUR)
 
 
-@cases(("SEARCH_TIMEOUT_SECONDS", 0, ""), ("MAX_LINES", 2, "34"))
-async def test_search_over_limit_is_incomplete(limit, value, numbers, find, kept, monkeypatch):
+async def test_search_over_line_limit_is_incomplete(find, kept, monkeypatch):
     kept.put(ORDERS, [line(MINUTE - number * SECOND, f"order-42 {number}") for number in range(5)])
-    monkeypatch.setattr(queries, limit, value)
-    assert await find() == ([("orders", f"order-42 {number}") for number in numbers], False)
+    monkeypatch.setattr(queries, "MAX_LINES", 2)
+    assert await find() == ([("orders", "order-42 3"), ("orders", "order-42 4")], False)
+
+
+async def test_search_over_time_limit_is_incomplete(find, kept, pods):
+    kept.put(ORDERS, [line(MINUTE, "order-42")])
+    pods.pods = lambda function: time.sleep(queries.SEARCH_TIMEOUT_SECONDS) or []
+    assert await find() == ([], False)

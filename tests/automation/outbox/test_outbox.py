@@ -17,6 +17,8 @@ from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.virtual_clock
+
 FIRST = ["build.started", "function.created", "build.completed", "service.created"]
 LAST = ["build.started", "build.cancelled", "function.deleted", "service.deleted"]
 LIFECYCLE_TYPES = [f"lifecycle.{type}" for type in FIRST + LAST]
@@ -38,9 +40,7 @@ def settle(world):
 
 
 @pytest.fixture
-def world(make_world, monkeypatch):
-    monkeypatch.setattr(outbox, "FIRST_DELAY_SECONDS", 0.002)
-    monkeypatch.setattr(outbox, "CLEANUP_INTERVAL_SECONDS", 0.002)
+def world(make_world):
     return make_world(EmittingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
 
 
@@ -123,7 +123,7 @@ def test_failed_deliveries_do_not_block_others(world):
     eventually(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
     assert world.outbox.stats().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
-    world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
+    assert eventually(lambda: world.scheduler.got)[0]["contextId"] == "ctx-1"
 
 
 @cases(taken=(True, 1), the_list_is_full=(False, 2))
@@ -135,10 +135,14 @@ def test_consecutive_updates_schedule_one_delivery(is_taken, visits, monkeypatch
     assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
-def test_outbox_cleanup_is_paced(monkeypatch):
-    monkeypatch.setattr(outbox.REAL, "monotonic", lambda: 100)
+def test_outbox_cleanup_is_paced():
     (box := outbox.Outbox(None, None)).start((settled := []).append)
-    assert [box._process(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
+    assert [box._process(stack) for stack in "abcb"] == [
+        None,
+        pytest.approx(0.2, 0.01),
+        pytest.approx(0.4, 0.01),
+        None,
+    ]
     assert settled == ["a", "b"]
 
 

@@ -3,6 +3,7 @@
 import datetime
 import json
 import threading
+import time
 from unittest.mock import patch
 
 import pytest
@@ -268,11 +269,12 @@ def test_rollouts_are_concurrent_and_isolated(knative, world):
     assert RolloutWatcher(world.parts.rollouts, observe, world.clock).run_once() == 2
 
 
-def test_new_rollout_is_polled_more_often(knative, monkeypatch):
+@pytest.mark.virtual_clock
+def test_new_rollout_is_polled_more_often(knative):
     assert knative.watch.next_interval() is None
     knative.deploy("late")
     assert (knative.round(), knative.watch.next_interval() < 1) == (0, True)
-    monkeypatch.setattr(rollout_watcher, "_FAST_POLL_WINDOW_SECONDS", 0)
+    time.sleep(rollout_watcher._FAST_POLL_WINDOW_SECONDS)
     assert (knative.round(), knative.watch.next_interval()) == (0, None)
     knative.is_fixed = True
     assert (knative.round(), knative.round(), knative.watch.next_interval()) == (1, 0, None)

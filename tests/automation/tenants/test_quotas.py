@@ -4,6 +4,8 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+import pytest
+
 from automation.calls.job_runs import limits_of
 from automation.errors import QuotaExceeded, StackBusy
 from automation.events.configuration import Configuration
@@ -112,7 +114,8 @@ def test_tenant_above_a_lowered_quota_can_update_shrink_and_delete(world):
     assert world.recorded.is_gone
 
 
-def test_concurrent_deployments_on_two_replicas_fill_the_quota_exactly(make_world, pauses):
+@pytest.mark.virtual_clock
+def test_concurrent_deployments_on_two_replicas_fill_the_quota_exactly(make_world):
     world = make_world(tenants=quotas({"functions": 3}))
     replicas = (world, world.replica())
 
@@ -127,7 +130,8 @@ def test_concurrent_deployments_on_two_replicas_fill_the_quota_exactly(make_worl
     assert world.turns[reservations.TASK].position().last == "[]"
 
 
-def test_reservation_of_another_replica_counts_until_it_expires(make_world, pauses):
+@pytest.mark.virtual_clock
+def test_reservation_of_another_replica_counts_until_it_expires(make_world):
     world = make_world(tenants=quotas({"functions": 1}))
     other = world.replica().parts.quotas
     with other.reserve(FunctionId("tp1", "a"), {}, {Quota.FUNCTIONS: 1}, dict, dry_run=False):

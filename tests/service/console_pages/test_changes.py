@@ -3,6 +3,8 @@
 import html
 import re
 
+import pytest
+
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from service.console.starter_code import load_starter
@@ -10,6 +12,8 @@ from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_t
 from tests.service.messages import DELETE, NEWER
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
 from tests.service.shop_harness import SUBSCRIBERS, set_function_response
+
+pytestmark = pytest.mark.virtual_clock
 
 DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
 HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"

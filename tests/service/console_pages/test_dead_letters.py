@@ -193,12 +193,12 @@ async def test_session_is_accepted_only_in_header(client, program):
     assert await direct.status("/api/dlq", authorization=f"{SCHEME}9{cookie}") == 401
 
 
-async def test_page_lists_invocations_without_dlq_service(reader, make, unused_tcp_port):
+async def test_page_lists_invocations_without_dlq_service(reader, make, nobody):
     world = make(
         ShopHarness,
         console=True,
         holder="rights=operate,data",
-        dead_letters_url=f"http://127.0.0.1:{unused_tcp_port}",
+        dead_letters_url=nobody,
     )
     assert_shows(await reader.get(PATH), "No recent failures")
     world.fail_call(PRICES, 1, 2, 3)

@@ -6,7 +6,7 @@ https://prometheus.io/docs/prometheus/latest/querying/api/#range-queries
 import asyncio
 import re
 import threading
-from types import SimpleNamespace
+import time
 from xml.etree import ElementTree
 
 import pytest
@@ -17,7 +17,8 @@ from components.settings.functions import FunctionSettings
 from tests.service.console_helpers import HOSTILE, assert_shows, page_text
 from tests.service.rest_harness import client_of
 from tests.tinyserver import Response
-from tests.waiting import eventually_async
+
+pytestmark = pytest.mark.virtual_clock
 
 PAGE = "/console/functions/tp1/p1"
 
@@ -28,7 +29,7 @@ def prometheus(other_program):
 
     def respond(request):
         assert request.path == "/api/v1/query_range"
-        other_program.is_quick.wait(120)
+        other_program.is_quick.wait()
         start, end, step = (float(request.query[name]) for name in ("start", "end", "step"))
         moments = [start + step * at for at in range(int((end - start) / step + 1e-6) + 1)]
         series = other_program.series
@@ -42,8 +43,7 @@ def prometheus(other_program):
 
 
 @pytest.fixture
-async def client(prometheus, make, monkeypatch):
-    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 20)
+async def client(prometheus, make):
     calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=120)
     settings = {"functions": FunctionSettings(prometheus_uri=prometheus.url)}
     world = make(console=True, settings=settings, parts={"calls": calls})
@@ -59,13 +59,15 @@ def chart(page):
     return ElementTree.fromstring(re.search(r"(?s)<svg.*?</svg>", page.text)[0])
 
 
-async def test_list_graph_uses_one_cached_query(client, prometheus, monkeypatch):
-    monkeypatch.setattr(statistics, "CACHE_SECONDS", 0)
-    monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
+async def test_list_graph_uses_one_cached_query(client, prometheus):
+    slot_start = (time.time() // statistics.SLOT_SECONDS + 1) * statistics.SLOT_SECONDS
+    await asyncio.sleep(slot_start - time.time())
     function = {"function": "lambda-tp1-p1"}
     prometheus.series = [(function | {"status": "success"}, "50"), (function | {"status": "error"}, "2")]
 
-    *_, page = [await client.get("/console") for _ in range(3)]
+    for _ in range(3):
+        await asyncio.sleep(statistics.CACHE_SECONDS + 1)
+        page = await client.get("/console")
 
     assert_shows(page, "Last 24 hours Attempts tp1/ p1")
     assert chart(page).get("aria-label") == "1,248 attempts, 48 failed"
@@ -74,36 +76,38 @@ async def test_list_graph_uses_one_cached_query(client, prometheus, monkeypatch)
         True,
     )
     (query,) = [request.query for request in prometheus.requests]
-    assert (float(query["start"]) + 23 * 3600, float(query["end"])) == (1_700_000_100, 1_700_000_100)
+    assert (float(query["start"]) + 23 * 3600, float(query["end"])) == (slot_start, slot_start)
 
-    clock.time = lambda: 1_700_000_400.0
+    await asyncio.sleep(statistics.SLOT_SECONDS)
     prometheus.handler = lambda request: Response(400, {"status": "error", "error": HOSTILE})
     assert_shows(page := await client.get("/console"), "tp1/")
     assert "Last 24 hours" not in page.text
     assert_shows(await client.get(PAGE), f"Unavailable: cannot query Prometheus for invocations: {HOSTILE}")
 
 
-async def test_hour_graph_does_not_block_page(client, prometheus, monkeypatch):
+async def test_hour_graph_does_not_block_page(client, prometheus):
     values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
     prometheus.series = [({"series": name}, value) for name, value in values.items()]
-    for is_quick, fresh_seconds, expected, queries in [
-        *[(False, 60, "Unavailable: invocation statistics are being computed", 1)] * 2,
-        (True, 60, "Attempts 720 Failed attempts 60 Replicas 2 12 per minute", 1),
-        (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # the cached result
+    for is_quick, seconds_later, expected, queries in [
+        *[(False, 0, "Unavailable: invocation statistics are being computed", 1)] * 2,
+        (True, 0, "Attempts 720 Failed attempts 60 Replicas 2 12 per minute", 1),
+        (
+            False,
+            statistics.CACHE_SECONDS + 1,
+            "in the last hour, peaking at 12: 720, of which 60 failed.",
+            2,
+        ),  # from the cache
     ]:
-        monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10 if is_quick else 0.02)
-        monkeypatch.setattr(statistics, "CACHE_SECONDS", fresh_seconds)
+        await asyncio.sleep(seconds_later)
         prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
         assert_shows(page := await client.get(PAGE), expected)
         await client.get("/console")  # its query must not evict the other
 
-        await eventually_async(lambda queries=queries: len(hourly_queries(prometheus)) == queries)
+        assert len(hourly_queries(prometheus)) == queries
     assert 'function="lambda-tp1-p1"' in hourly_queries(prometheus)[0]["query"]
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
 
     prometheus.series = []
     prometheus.is_quick.set()
-    monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10)
-    while "No invocations in the last hour." not in page_text(await client.get(PAGE)):
-        await asyncio.sleep(0.01)
+    assert_shows(await client.get(PAGE), "No invocations in the last hour.")

@@ -24,6 +24,8 @@ from tests.service.messages import binary
 from tests.service.rest_harness import client_of
 from tests.service.shop_harness import PAGE
 
+pytestmark = pytest.mark.virtual_clock
+
 CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
@@ -134,8 +136,7 @@ async def test_drift_check_shows_changed_objects(author, hello):
     assert "gone" in page_text(page)
 
 
-async def test_function_page_shows_failures_flow_and_log(mia, monkeypatch):
-    monkeypatch.setattr("automation.calls.statistics.MAX_WAIT_SECONDS", 20)
+async def test_function_page_shows_failures_flow_and_log(mia):
     page = await mia.get(PAGE)
 
     assert_shows(
@@ -194,7 +195,7 @@ def test_locates_step_in_code_by_name(texts, place):
     assert find_step_location(texts, "pay") == place
 
 
-async def test_platform_page_suggests_doctor_on_failure(reader, empty, monkeypatch):
+async def test_platform_page_suggests_doctor_on_failure(reader, empty):
     await reader.post_event(binary(data={}), "/events")
     page = await reader.get(PLATFORM)
     assert_shows(
@@ -208,8 +209,7 @@ async def test_platform_page_suggests_doctor_on_failure(reader, empty, monkeypat
         await reader.get(path)
     assert check.await_count == 2, "pages take the probes' checks"
 
-    monkeypatch.setattr(health, "CACHE_SECONDS", 0)
-    monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
+    await asyncio.sleep(max(health.CACHE_SECONDS, environment.CACHE_SECONDS))
     page = await reader.get(PLATFORM)
     assert_shows(
         page, "This replica not ready", f"storage unavailable no bucket {HOSTILE}", "kn-lambda doctor"

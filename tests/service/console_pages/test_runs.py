@@ -3,8 +3,11 @@
 import datetime
 import json
 import re
+import time
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
+
+import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
@@ -13,6 +16,8 @@ from service.console_pages import runs
 from tests.automation.tables import cases
 from tests.service.console_helpers import HOSTILE, assert_shows, follow, page_text, submit_confirmation
 from tests.service.shop_harness import PAGE, PRICES, orders, set_function_response
+
+pytestmark = pytest.mark.virtual_clock
 
 
 async def test_failed_run_shows_code_data_and_retries(mia, shopping):
@@ -78,16 +83,27 @@ async def test_lists_retries_that_fail_again(mia, shopping):
     assert_shows(done, f'/console/runs/{gone}">order 7</a>: the event of this invocation is not stored')
 
 
-async def test_retry_all_stops_on_outage_or_timeout(mia, shopping, monkeypatch):
+async def test_retry_all_stops_on_outage(mia, shopping, monkeypatch):
     shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
     monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
-    for seconds, expected, tried in [
-        (-1, "0 invocations retried 3 invocations remain. Continue", 0),
-        (20, "Stopped early: the function was not reached. 2 invocations remain.", 1),
-    ]:
-        monkeypatch.setattr(runs, "RETRY_SECONDS", seconds)
-        assert_shows(await submit_confirmation(mia, await mia.get(f"{PAGE}/retry")), expected)
-        assert call.call_count == tried
+
+    page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
+
+    assert_shows(page, "Stopped early: the function was not reached. 2 invocations remain.")
+    assert call.call_count == 1
+
+
+async def test_retry_all_stops_on_timeout(mia, shopping, monkeypatch):
+    def respond_late(*arguments):
+        time.sleep(runs.RETRY_SECONDS)
+        return call(*arguments)
+
+    call, shopping.functions.call = shopping.functions.call, respond_late
+    monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
+
+    page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
+
+    assert_shows(page, "1 invocation retried", "2 invocations remain. Continue")
 
 
 async def test_job_shows_progress_and_result(mia, shopping, monkeypatch):

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from unittest.mock import Mock
 
 import pytest
@@ -10,6 +11,7 @@ from automation.builds.history import BuildQueries
 from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
 from service.rate_limits import Rate
+from service.rest.logs import STALLED_SECONDS
 from tests.automation.conftest import DIGEST
 from tests.automation.memory_stores import MemoryStream
 from tests.service.clients import error_text, sent_events
@@ -138,9 +140,8 @@ async def test_stored_log_as_events_or_text(world, client):
     assert await client.status(path, accept="a/b") == 406
 
 
-async def test_log_explains_unscheduled_build(world, client, monkeypatch):
-    monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0)
-    monkeypatch.setattr("automation.builds.logs.OUTCOME_TIMEOUT_SECONDS", -1)
+@pytest.mark.virtual_clock
+async def test_log_explains_unscheduled_build(world, client):
     _, path = await start_build(world)
 
     def obstacle(job):
@@ -162,8 +163,8 @@ async def start_following(world, client, path):
     return reading
 
 
-async def test_live_log_limits_readers_and_ends(world, client, one_follower, monkeypatch):
-    monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0.01)
+@pytest.mark.virtual_clock
+async def test_live_log_limits_readers_and_ends(world, client, one_follower):
     started, path = await start_build(world, LOG)
     reading = await start_following(world, client, path)
 
@@ -173,12 +174,11 @@ async def test_live_log_limits_readers_and_ends(world, client, one_follower, mon
     events = sent_events(await reading)
     assert [event[1] for event in events] == ["1", "2", "3", "end"]
     assert json.loads(events[-1][2])["status"] == "succeeded"
-    while await client.status(f"{path}/logs") != 200:
-        await asyncio.sleep(0.01)
+    await eventually_async(lambda: client.status(f"{path}/logs"), until=lambda status: status == 200)
 
 
-async def test_log_streams_end_on_drain(world, client, monkeypatch):
-    monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.01)
+@pytest.mark.virtual_clock
+async def test_log_streams_end_on_drain(world, client):
     reading = await start_following(world, client, (await start_build(world))[1])
 
     world.app.state.health.drain()
@@ -186,8 +186,8 @@ async def test_log_streams_end_on_drain(world, client, monkeypatch):
     assert sent_events(await reading) == []
 
 
-async def test_stalled_reader_is_disconnected(world, client, one_follower, monkeypatch):
-    monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
+@pytest.mark.virtual_clock
+async def test_stalled_reader_is_disconnected(world, client, one_follower):
     started, path = await start_build(world)
     endless, read, sent = MemoryStream([]), [], []
     endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
@@ -200,9 +200,11 @@ async def test_stalled_reader_is_disconnected(world, client, one_follower, monke
 
     scope = {"type": "http", "method": "GET", "path": f"{path}/logs", "query_string": b""}
     scope |= {"headers": [(b"authorization", f"Bearer {TOKEN}".encode())], "asgi": {"spec_version": "2.4"}}
+    started_at = time.monotonic()
     await world.app(scope, asyncio.Event().wait, send)
 
+    assert time.monotonic() - started_at == pytest.approx(STALLED_SECONDS, abs=1)
     assert (len(read) < 10, endless.closed) == (True, True)
     await world.send(world.build_complete(started))
-    while await client.status(f"{path}/logs") != 200:  # its slot is free again
-        await asyncio.sleep(0.01)
+    # Its slot is free again.
+    await eventually_async(lambda: client.status(f"{path}/logs"), until=lambda status: status == 200)

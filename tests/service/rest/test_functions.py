@@ -89,8 +89,8 @@ async def test_pagination_is_stable_under_removal(client, world, several, monkey
     assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
-async def test_long_poll_ends_on_change_or_drain(client, world, monkeypatch):
-    monkeypatch.setattr(functions, "POLL_SECONDS", 0.01)
+@pytest.mark.virtual_clock
+async def test_long_poll_ends_on_change_or_drain(client, world):
     await world.deploy()
     tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
     client.headers["if-none-match"] = f'"x", W/{tag}'
@@ -112,13 +112,14 @@ async def test_long_poll_ends_on_change_or_drain(client, world, monkeypatch):
     assert await asyncio.wait_for(waiting, 10) == 304
 
 
+@pytest.mark.virtual_clock
 async def test_long_polls_share_reads():
     describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
     waiting, began = functions.LongPoll(describe, lambda: False), time.monotonic()
 
     await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
 
-    assert time.monotonic() - began >= 0.3
+    assert time.monotonic() - began == pytest.approx(0.3, abs=0.05)
     # One read when each starts and one when each ends. There is no time for more.
     assert describe.await_count <= 2 * 200 + functions.MAX_READS_PER_SECOND
 
@@ -183,9 +184,8 @@ async def test_plain_text_log_notes_missing_lines(client, pods):
     assert await text() == "# scaled to zero\n"
 
 
-async def test_log_is_followed_until_drain(client, world, pods, monkeypatch):
-    monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.05)
+@pytest.mark.virtual_clock
+async def test_log_is_followed_until_drain(client, world, pods):
     reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
     await eventually_async(lambda: pods.reads["pod-b"])
     pods.write("pod-c", 3, "three")

@@ -14,6 +14,7 @@ from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.messages import NEWER, structured
 from tests.service.shop_harness import orders, set_function_response
+from tests.waiting import eventually_async
 
 
 @pytest.fixture
@@ -44,8 +45,7 @@ async def test_failed_invocation_is_recorded_and_retried(client, world):
 
     await call(client, world, 422, error={"code": "RUNTIME_ERROR", "message": "no"})
 
-    while not (runs := (await client.json("/runs"))["runs"]):
-        pass
+    runs = (await eventually_async(lambda: client.json("/runs"), until=lambda page: page["runs"]))["runs"]
     run = await client.json(path := f"/runs/{runs[0]['id']}")
     assert (run["state"], run["error"]["message"], run["data"]) == ("failed", "no", {"order": 1})
     again = (await client.post(f"{path}/retry")).json()

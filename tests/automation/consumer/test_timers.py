@@ -1,0 +1,213 @@
+"""Tests the consumer's timeouts, heartbeats and retry delays. tests/rabbitmq uses a real RabbitMQ."""
+
+import asyncio
+import itertools
+import json
+import time
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
+
+import pamqp.frame
+import pytest
+from pamqp import commands, heartbeat
+
+from automation.consumer import amqp_frames as frames
+from automation.consumer.amqp_connection import AmqpConnection
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.delivery import Deliveries, Received
+from automation.consumer.dispatcher import Dispatcher
+from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
+from automation.consumer.http_client import HttpResponse
+from automation.consumer.queues import WaitingQueues
+from automation.dead_letters.rabbitmq import Server
+from automation.errors import DependencyUnavailable
+from kn_common.state_storage.system import REAL
+from tests.automation.consumer.test_consumer import ROUTES, message
+from tests.tinyserver import Response, TinyServer
+
+pytestmark = pytest.mark.virtual_clock
+
+CONFIG = DispatcherConfig(queue="events", routes=ROUTES)
+LOGIN_RESPONSES = {
+    "Connection.StartOk": commands.Connection.Tune(),
+    "Connection.Open": commands.Connection.OpenOk(),
+    "Channel.Open": commands.Channel.OpenOk(),
+    "Confirm.Select": commands.Confirm.SelectOk(),
+}
+
+
+class SilentRabbitmq(asyncio.Protocol):
+    """Accepts one login, and then sends nothing on its own."""
+
+    def __init__(self):
+        self.accepts_login, self.heartbeat_times = True, []
+
+    def connection_made(self, transport):
+        self.transport = transport
+
+    def data_received(self, data):
+        while data and self.accepts_login:
+            size, channel, frame = pamqp.frame.unmarshal(data)
+            data = data[size:]
+            if frame.name == "Heartbeat":
+                self.heartbeat_times.append(time.monotonic())
+            elif frame.name == "ProtocolHeader":
+                self.send(commands.Connection.Start(), channel)
+            elif frame.name in LOGIN_RESPONSES:
+                self.send(LOGIN_RESPONSES[frame.name], channel)
+
+    def send(self, frame, channel=frames.CHANNEL):
+        self.transport.write(pamqp.frame.marshal(frame, channel))
+
+
+@pytest.fixture
+async def rabbitmq(tmp_path):
+    (guest := tmp_path / "guest").write_text("guest")
+    rabbitmq = SilentRabbitmq()
+    async with await asyncio.get_running_loop().create_server(lambda: rabbitmq, "127.0.0.1", 0) as listener:
+        url = f"amqp://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+        rabbitmq.server = Server(url=url, username_file=guest, password_file=guest)
+        yield rabbitmq
+        rabbitmq.transport.abort()
+
+
+@pytest.fixture
+async def connection(rabbitmq):
+    yield (connection := await AmqpConnection.open(rabbitmq.server))
+    connection.abort("the test has ended")
+
+
+def pauses_between(times):
+    return [round(later - earlier, 2) for earlier, later in itertools.pairwise(times)]
+
+
+def fail_repeatedly(error, count):
+    """Return a coroutine function that raises `count` times and then succeeds, and the times of its calls."""
+    times = []
+
+    async def attempt(*arguments, **options):
+        times.append(time.monotonic())
+        if len(times) <= count:
+            raise error
+
+    return attempt, times
+
+
+async def test_login_times_out(rabbitmq):
+    rabbitmq.accepts_login, started_at = False, time.monotonic()
+
+    with pytest.raises(TimeoutError):
+        await AmqpConnection.open(rabbitmq.server)
+
+    assert time.monotonic() - started_at == pytest.approx(5, abs=0.1)
+
+
+async def test_connection_closes_after_three_missed_heartbeats(connection):
+    started_at = time.monotonic()
+
+    assert await connection.closed == "RabbitMQ stopped sending heartbeats"
+    assert time.monotonic() - started_at == pytest.approx(30, abs=1.1)
+
+
+async def test_heartbeats_keep_an_idle_connection_open(connection, rabbitmq):
+    for _ in range(4):
+        await asyncio.sleep(10)
+        rabbitmq.send(heartbeat.Heartbeat(), channel=0)
+
+    assert not connection.closed.done()
+    assert set(pauses_between(rabbitmq.heartbeat_times)) == {5}
+
+
+async def test_method_without_response_closes_the_connection(connection, rabbitmq):
+    started_at = time.monotonic()
+    asyncio.get_running_loop().call_later(15, rabbitmq.send, heartbeat.Heartbeat(), 0)
+
+    with pytest.raises(TimeoutError):
+        await connection.call(commands.Queue.Declare(queue="events"))
+
+    assert time.monotonic() - started_at == pytest.approx(30, abs=0.1)
+    assert await connection.closed == "no response to Queue.Declare"
+
+
+async def test_unconfirmed_event_closes_the_connection(connection, rabbitmq):
+    confirmed = connection.publish(message(), "events")
+    await asyncio.sleep(4)
+    rabbitmq.send(commands.Basic.Ack(1))
+    await confirmed
+    started_at = time.monotonic()
+
+    with pytest.raises(ConnectionError, match="did not confirm an event within 5 seconds"):
+        await connection.publish(message(), "events")
+
+    assert time.monotonic() - started_at == pytest.approx(5, abs=1.1)
+
+
+async def test_dispatcher_reconnects_with_backoff(monkeypatch):
+    connect, times = fail_repeatedly(ConnectionRefusedError(), 100)
+    monkeypatch.setattr(AmqpConnection, "open", connect)
+    dispatcher = Dispatcher(Mock(), Mock(), Mock(), CONFIG, Mock())
+    asyncio.get_running_loop().call_later(100, dispatcher.stop)
+
+    await dispatcher.run(grace_seconds=10)
+
+    assert pauses_between(times) == [1, 2, 4, 8, 16, 30, 30]
+
+
+async def deliver(status, publish, store_dead_letter):
+    """Process one event whose subscriber responds with `status`."""
+    with TinyServer() as subscriber:
+        subscriber.handler = lambda request: Response(status)
+        routes = replace(ROUTES, service_url=subscriber.url, service_types=frozenset())
+        queues, config = WaitingQueues(CONFIG.queue, 1), replace(CONFIG, routes=routes)
+        deliveries = Deliveries(
+            queues, Mock(publish=publish), Mock(put=store_dead_letter), config, Mock(), REAL
+        )
+        connection = Mock(call=AsyncMock())
+        await deliveries.start(Received(connection, CONFIG.queue, 7, message()))
+        deliveries.close()
+    connection.acknowledge.assert_called_once_with(7)
+
+
+async def test_retry_queue_is_tried_with_backoff_until_it_has_the_event():
+    publish, times = fail_repeatedly(ConnectionError("reset"), 3)
+
+    await deliver(503, publish, store_dead_letter=None)
+
+    assert pauses_between(times) == [1, 2, 4]
+
+
+async def test_dead_letter_is_tried_with_backoff_until_it_is_stored():
+    store_dead_letter, times = fail_repeatedly(DependencyUnavailable("the queue is full"), 7)
+
+    await deliver(400, None, store_dead_letter)
+
+    assert pauses_between(times) == [1, 2, 4, 8, 16, 30, 30]
+
+
+def settings_response(concurrency):
+    return HttpResponse(200, {}, json.dumps({"concurrency": concurrency, "durable": False}).encode())
+
+
+@pytest.mark.parametrize(
+    ("first_response", "seconds", "concurrency", "reads"),
+    [
+        pytest.param(settings_response(1), 14, 1, 1, id="fresh"),
+        pytest.param(settings_response(1), 16, 1, 2, id="used while it is read again"),
+        pytest.param(settings_response(1), 76, 2, 2, id="too old to use"),
+        pytest.param(HttpResponse(503, {}, b""), 0.5, FunctionSettings().concurrency, 1, id="unknown"),
+        pytest.param(
+            HttpResponse(503, {}, b""), 1.5, FunctionSettings().concurrency, 2, id="unknown for long"
+        ),
+    ],
+)
+async def test_function_settings_expire(first_response, seconds, concurrency, reads):
+    http = Mock(request=AsyncMock(side_effect=[first_response, settings_response(2)]))
+    cache = FunctionSettingsCache(http)
+    await cache.get("http://service.test/settings")
+    await asyncio.sleep(seconds)
+
+    settings = await cache.get("http://service.test/settings")
+    await asyncio.sleep(0.1)
+
+    assert settings.concurrency == concurrency
+    assert http.request.await_count == reads
