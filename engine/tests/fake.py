@@ -26,7 +26,6 @@ from engine.provider import (
     ReadResult,
 )
 from engine.values.model import contains_unknown, unwrap
-from tests import waiting
 
 Transform = Callable[[ResourceTransformArgs], ResourceTransformResult | None]
 
@@ -38,8 +37,6 @@ Behaviour = Callable[[str, Properties], None]
 
 class World:
     """State shared by a test's fake providers: resources, recorded calls and injected faults."""
-
-    wait_for = staticmethod(waiting.wait_for)
 
     def __init__(self) -> None:
         self.resources: dict[str, Properties] = {}

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
@@ -11,9 +12,11 @@ import pulumi
 import pytest
 
 from engine import Cancellation, Engine, Options, StackRef, UpdateCanceled, UpdateFailed
-from engine.deployment import worker_threads
 from engine.tests.fake import Thing, World
 from tests import states
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.virtual_clock
 
 Start = Callable[[Callable[[], Any]], "Future[Any]"]
 
@@ -36,28 +39,23 @@ def start() -> Iterator[Start]:
 
 
 class Hanging:
-    """A provider call that blocks until released. `wait_until_over` releases it and joins its thread."""
+    """A provider call that blocks until released. `wait_until_over` releases it and lets it end."""
 
     def __init__(self, release: threading.Event) -> None:
         self.started = threading.Event()
         self._release = release
-        self._thread: threading.Thread | None = None
 
     def __call__(self, _: str, __: Any) -> None:
-        self._thread = threading.current_thread()
         self.started.set()
         self._release.wait(60)
 
     def wait_until_over(self) -> None:
-        assert self._thread is not None
         self._release.set()
-        self._thread.join(20)
-        assert not self._thread.is_alive()
+        time.sleep(1)  # on the virtual clock, this returns once all threads are idle
 
 
 @pytest.fixture
-def hanging(release: threading.Event, monkeypatch: pytest.MonkeyPatch) -> Hanging:
-    monkeypatch.setattr(worker_threads, "IDLE_SECONDS", 0.01)  # a thread ends as soon as its work does
+def hanging(release: threading.Event) -> Hanging:
     return Hanging(release)
 
 
@@ -125,9 +123,7 @@ def test_stuck_program_is_abandoned(
     cancellation: Cancellation,
     options: Options,
     release: threading.Event,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.cancellation.GRACE_SECONDS", 0.1)
     engine.up(stack, lambda: None)
     stuck = threading.Event()
 
@@ -235,7 +231,7 @@ def test_cancel_reaches_providers(
     assert started.wait(20)
 
     cancellation.cancel()
-    world.wait_for(lambda: world.canceled == 1)
+    eventually(lambda: world.canceled == 1)
     resume.set()
 
     expect_canceled(operation)

@@ -116,7 +116,7 @@ def test_recovers_from_kill_at_any_point(
     operation: Operation,
     after: Program,
 ) -> None:
-    monkeypatch.setattr(journal, "FLUSH_SECONDS", 0.0)  # as often as it can, also beside running calls
+    monkeypatch.setattr(journal, "FLUSH_SECONDS", 0.0)  # real time: writes must race with running calls
     alive = tmp_path / "alive"
     prepare(Sandbox(alive), before)
     remains = CrashSnapshots(alive)

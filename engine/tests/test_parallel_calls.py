@@ -1,6 +1,7 @@
 """How many provider calls run at the same time."""
 
 import threading
+import time
 from typing import Any
 
 import pytest
@@ -38,6 +39,7 @@ def test_waiting_deletes_release_their_slot(
     assert world.resources == {}
 
 
+@pytest.mark.virtual_clock
 def test_active_deletes_respect_limit(engine: Engine, stack: StackRef, world: World):
     engine.up(stack, lambda: [Thing(name) for name in NAMES] and None)
     peak, calls, lock = 0, 0, threading.Lock()
@@ -49,7 +51,7 @@ def test_active_deletes_respect_limit(engine: Engine, stack: StackRef, world: Wo
         with lock:
             calls += 1
             peak = max(peak, calls)
-        threading.Event().wait(0.02)
+        time.sleep(0.02)
         with lock:
             calls -= 1
 

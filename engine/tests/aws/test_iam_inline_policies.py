@@ -21,6 +21,7 @@ def test_attachment_retries_until_role_is_visible(cloud: Cloud) -> None:
     assert cloud.writes.count("put_role_policy") == 3
 
 
+@pytest.mark.virtual_clock
 def test_retries_stop_at_custom_timeout(cloud: Cloud) -> None:
     def program() -> None:
         timeouts = pulumi.CustomTimeouts(create="1s")

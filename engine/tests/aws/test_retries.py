@@ -1,53 +1,68 @@
 """Retries and backoff of AWS requests."""
 
-from types import SimpleNamespace
+import itertools
+import time
+from collections.abc import Callable
 
 import pytest
 
-from engine.aws import retries
 from engine.aws.client import Aws, ServiceError, Session, client_config
 from engine.aws.config import settings_of
+
+pytestmark = pytest.mark.virtual_clock
 
 BACKOFF_SECONDS = [0.1, 0.2, 0.4, 0.8, 1.6, 3.2]
 
 
-@pytest.fixture
-def slept(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    """Records sleeps. The fake clock advances only by sleeping."""
-    pauses: list[float] = []
-    monkeypatch.setattr(retries, "time", SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append))
-    return pauses
+class Attempts:
+    """Calls a function, and records the pauses between the calls."""
+
+    def __init__(self, function: Callable[[], object]) -> None:
+        self._function = function
+        self._times: list[float] = []
+
+    def __call__(self) -> object:
+        self._times.append(time.monotonic())
+        return self._function()
+
+    @property
+    def pauses(self) -> list[float]:
+        return [round(later - earlier, 3) for earlier, later in itertools.pairwise(self._times)]
 
 
-def aws(deadline: float = 1200) -> Aws:
-    return Aws(Session(settings_of({})), "eu-west-1", deadline)
+def aws(seconds: float = 1200) -> Aws:
+    return Aws(Session(settings_of({})), "eu-west-1", time.monotonic() + seconds)
 
 
 def raise_not_found() -> None:
     raise ServiceError("iam", "attach_role_policy", "NoSuchEntity", "no such role", 404)
 
 
-def test_retries_eventual_consistency_for_30_seconds(slept) -> None:
+def test_retries_eventual_consistency_for_30_seconds() -> None:
     with pytest.raises(ServiceError):
-        aws().retry(raise_not_found, lambda error: error.code == "NoSuchEntity")
+        aws().retry(attempts := Attempts(raise_not_found), lambda error: error.code == "NoSuchEntity")
 
-    assert slept == pytest.approx([*BACKOFF_SECONDS, 5, 5, 5, 5])
+    assert attempts.pauses == [*BACKOFF_SECONDS, 5, 5, 5, 5]
 
 
-def test_does_not_retry_permanent_error(slept) -> None:
+def test_does_not_retry_permanent_error() -> None:
     with pytest.raises(ServiceError):
-        aws().retry(raise_not_found, lambda error: False)
+        aws().retry(attempts := Attempts(raise_not_found), lambda error: False)
 
-    assert slept == []
-
-
-def test_wait_stops_at_deadline(slept) -> None:
-    assert aws(deadline=4).wait(lambda: False, 60) is False
-    assert slept == pytest.approx(BACKOFF_SECONDS[:5])
+    assert attempts.pauses == []
 
 
-def test_wait_stops_when_condition_is_met(slept) -> None:
-    assert aws().wait(lambda: len(slept) == 3, 60) is True
+def test_wait_stops_at_deadline() -> None:
+    attempts = Attempts(lambda: False)
+
+    assert aws(seconds=4).wait(attempts, 60) is False
+    assert attempts.pauses == BACKOFF_SECONDS[:5]
+
+
+def test_wait_stops_when_condition_is_met() -> None:
+    attempts = Attempts(lambda: len(attempts.pauses) == 3)
+
+    assert aws().wait(attempts, 60) is True
 
 
 def test_max_attempts_defaults_to_ten() -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
+from tests.waiting import eventually_async
 
 
 def recorded_ids(engine: Engine, stack: StackRef) -> set[str]:
@@ -31,8 +32,7 @@ def test_dependent_registered_during_diff_is_kept(
         Thing("c", forced=a.answer)
 
         async def register_b() -> Any:
-            while not diff_started.is_set():
-                await asyncio.sleep(0.01)
+            await eventually_async(diff_started.is_set)
             b = Thing(new_name, opts, forced="42")  # unchanged, and no longer depends on `a`
             b.urn.apply(lambda _: resume.set())
             return True
@@ -48,6 +48,7 @@ def test_dependent_registered_during_diff_is_kept(
     assert "b" not in world.names("delete")
 
 
+@pytest.mark.virtual_clock
 def test_dependent_registered_during_delete_is_recreated(
     engine: Engine, stack: StackRef, world: World
 ) -> None:
@@ -59,8 +60,7 @@ def test_dependent_registered_during_delete_is_recreated(
         Thing("a", first=2, computed=True)
 
         async def register_b() -> Any:
-            while not deleting.is_set():
-                await asyncio.sleep(0.01)
+            await eventually_async(deleting.is_set)
             Thing("b", forced="42")
             asyncio.get_running_loop().call_later(0.2, resume.set)
             return True

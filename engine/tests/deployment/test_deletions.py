@@ -9,6 +9,7 @@ import pytest
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
 from tests import states
+from tests.waiting import eventually
 
 
 def two_chains() -> None:
@@ -22,7 +23,7 @@ def test_slow_delete_blocks_only_its_dependencies(engine: Engine, stack: StackRe
     _, resume = world.hang("delete", "a2")
     with ThreadPoolExecutor(1) as pool:
         destroy = pool.submit(engine.destroy, stack)
-        world.wait_for(lambda: "b" in world.names("delete"))
+        eventually(lambda: "b" in world.names("delete"))
         assert "a" not in world.names("delete")
         resume.set()
         destroy.result()
@@ -37,7 +38,7 @@ def test_destroy_resumes_after_partial_failure(engine: Engine, stack: StackRef, 
     with ThreadPoolExecutor(1) as pool:
         destroy = pool.submit(engine.destroy, stack)
         assert started.wait(20)
-        world.wait_for(lambda: "b" in world.names("delete"))
+        eventually(lambda: "b" in world.names("delete"))
         resume.set()
         with pytest.raises(UpdateFailed, match="it is in use"):
             destroy.result()

@@ -18,6 +18,7 @@ from engine import Engine, StackRef
 from engine.tests.fake import Thing, World
 from engine.tests.memory_backend import MemoryBackend
 from tests import states
+from tests.waiting import eventually
 
 STACK = StackRef("proj", "dev")
 Options = pulumi.ResourceOptions
@@ -185,12 +186,12 @@ def test_only_final_write_is_synced(engine: Engine, watched: RecordingBackend, w
     assert watched.forced == [False, False, True]
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.long
 def test_finished_steps_are_flushed_during_slow_call(
-    make_engine: Callable[..., Engine], world: World, root: Path, monkeypatch: pytest.MonkeyPatch
+    make_engine: Callable[..., Engine], world: World, root: Path
 ) -> None:
     """Otherwise, after a crash minutes later, recovery would delete the resource and its data."""
-    monkeypatch.setattr("engine.deployment.journal.FLUSH_SECONDS", 0.05)
     started, resume = world.hang("create", "slow")
 
     def wait_for_slow_call(*_: object) -> None:
@@ -205,7 +206,7 @@ def test_finished_steps_are_flushed_during_slow_call(
     with ThreadPoolExecutor(1) as pool:
         update = pool.submit(make_engine().up, STACK, both)
         try:
-            world.wait_for(lambda: "quick" in states.names_now(root, STACK))
+            eventually(lambda: "quick" in states.names_now(root, STACK))
             pending = states.latest(root, STACK)["pending_operations"]
         finally:
             resume.set()

@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -19,7 +20,6 @@ from engine import (
     UpdateCanceled,
     UpdateFailed,
 )
-from engine.deployment import worker_threads
 from engine.provider import CreateResult, OutcomeUnknown, Properties, ProviderError
 from engine.tests.fake import FakeProvider, Thing, World
 from tests import states
@@ -187,16 +187,12 @@ def raise_outcome_unknown(*_: object) -> None:
     raise OutcomeUnknown("the connection broke")
 
 
-def test_terminated_update_stops_recovery(
-    engine: Engine, world: World, cut_twice: None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.virtual_clock
+def test_terminated_update_stops_recovery(engine: Engine, world: World, cut_twice: None) -> None:
     """Its lock is released, so another update may have recreated the object."""
-    monkeypatch.setattr(worker_threads, "IDLE_SECONDS", 0.01)  # a thread ends as soon as its work does
     finding, resume = threading.Event(), threading.Event()
-    lookup_threads: list[threading.Thread] = []
 
     def hang(*_: object) -> None:
-        lookup_threads.append(threading.current_thread())
         finding.set()
         assert resume.wait(20)
 
@@ -210,7 +206,7 @@ def test_terminated_update_stops_recovery(
             update.result(20)
 
     resume.set()
-    lookup_threads[0].join(20)
+    time.sleep(1)  # lets the lookup end
 
     assert len(world.names("find")) == 1
     assert world.names("delete") == []

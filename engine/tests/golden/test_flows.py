@@ -3,8 +3,6 @@
 import itertools
 import json
 import multiprocessing
-import time
-from multiprocessing.process import BaseProcess
 from typing import Any
 
 import pytest
@@ -17,6 +15,7 @@ from engine.tests.golden.edits import await_image
 from engine.tests.golden.golden_stack import FLOWS, PASSPHRASE, STACK, GoldenStack, recorded
 from engine.tests.golden.program import from_namespace, program
 from kn_common.kubernetes_client.rest import NotFound
+from tests.waiting import eventually
 
 SAME: Json = {"changes": {"same": 28}, "steps": []}
 NEW_IMAGE = "registry.local/nothing:2"
@@ -196,7 +195,8 @@ def test_killed_update_leaves_lock_and_recovers(site: GoldenStack) -> None:
     process = multiprocessing.get_context("fork").Process(target=run_stuck_update, args=(site,))
     process.start()
     try:
-        _wait_until(lambda: NEW_IMAGE in json.dumps(site.client.get(path)["spec"]), process)
+        eventually(lambda: NEW_IMAGE in json.dumps(site.client.get(path)["spec"]) or not process.is_alive())
+        assert process.is_alive(), "the run ended before it could be killed"
     finally:
         process.kill()
         process.join()
@@ -304,11 +304,3 @@ def _group(name: str) -> str:
 
 
 _PARTS = {_part(item) for item in recorded("created")} - {"namespace"}
-
-
-def _wait_until(condition: Any, process: BaseProcess) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert process.is_alive(), "the run ended before it could be killed"
-        assert time.monotonic() < deadline
-        time.sleep(0.05)

@@ -4,7 +4,6 @@ import functools
 import json
 import re
 import secrets
-import time
 from collections import Counter
 
 import pulumi
@@ -18,6 +17,7 @@ from kn_common.kubernetes_client.rest import NotFound
 from local.emulator.apiserver.kinds import KINDS
 from tests import external_data
 from tests.emulator.apiserver.conftest import running  # noqa: F401 (a fixture)
+from tests.waiting import eventually
 
 from .every_kind import POD_ACCOUNT, builtin, custom, definition
 from .recorder import Recorder
@@ -105,16 +105,17 @@ class KindsStack:
     def destroy(self):
         return self._record_writes(self.engine.destroy)
 
-    def remaining_kinds(self, edition):
-        """Waits for the objects of an edition to be deleted, and returns the kinds that remain."""
+    def wait_for_deletion(self, edition):
+        """Wait for the objects of an edition to be deleted."""
         provider = self.providers()
         provider.configure({"kubeconfig": self.kubeconfig})
         cluster = provider._addressing.cluster()
-        remaining, deadline = self.documents(edition, {}), time.monotonic() + GONE_SECONDS
-        while remaining and time.monotonic() < deadline:
-            remaining = {key: item for key, item in remaining.items() if self._exists(cluster, item)}
-            time.sleep(0.1 if remaining else 0)
-        return sorted(remaining)
+        documents = self.documents(edition, {})
+        eventually(
+            lambda: [kind for kind, document in documents.items() if self._exists(cluster, document)],
+            GONE_SECONDS,
+            until=lambda remaining: not remaining,
+        )
 
     def _exists(self, cluster, document):
         kind = cluster.kind(document["apiVersion"], document["kind"])
@@ -192,12 +193,12 @@ def run_lifecycle(world):
         assert world.refresh() == []
         assert world.up(tier="two") == []
         assert by_method(world.up(1, tier="two")) == {"POST": count, "DELETE": count}
-        assert world.remaining_kinds(0) == []
+        world.wait_for_deletion(0)
         assert world.up(1, tier="two") == []
     finally:
         deleted = world.destroy()
     assert by_method(deleted) == {"DELETE": count + shared}
-    assert world.remaining_kinds(1) == []
+    world.wait_for_deletion(1)
 
 
 @pytest.mark.cluster

@@ -15,6 +15,7 @@ from engine.program import runner as running
 from engine.provider import ProviderError
 from engine.tests.fake import Group, Thing, World
 from tests import states
+from tests.waiting import eventually
 
 Options = pulumi.ResourceOptions
 STACKS = 16
@@ -112,11 +113,11 @@ async def test_rejects_call_from_event_loop(engine: Engine, stack: StackRef) -> 
     assert result.outputs["index"] == 0
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.long
 def test_steps_are_saved_after_program_failure(
     engine: Engine, stack: StackRef, world: World, root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.deployment.journal.FLUSH_SECONDS", 0.05)
     finish, ended = running._finish_steps, threading.Event()
 
     def finishing(*arguments: Any) -> None:
@@ -149,7 +150,7 @@ def test_steps_are_saved_after_program_failure(
         try:
             assert ended.wait(20)
             be_quick.set()
-            world.wait_for(lambda: "quick" in states.names_now(root, stack))
+            eventually(lambda: "quick" in states.names_now(root, stack))
         finally:
             resume.set()
             be_quick.set()

@@ -104,6 +104,7 @@ def test_zombie_holder_counts_as_dead(engine: Engine, stack: StackRef, root: Pat
         assert engine.cancel_abandoned(stack, older_than_seconds=900) == 1
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize("same_engine", [True, False])
 def test_update_waits_for_lock_with_timeout(
     make_engine: Callable[..., Engine], world: World, same_engine: bool
@@ -115,9 +116,9 @@ def test_update_waits_for_lock_with_timeout(
     running.start()
     assert started.wait(20)
     with pytest.raises(ConcurrentUpdateError):
-        second.up(STACK, lambda: Thing("a", size=2), options=Options(lock_timeout=0.1))
+        second.up(STACK, lambda: Thing("a", size=2), options=Options(lock_timeout=1))
 
-    release = threading.Timer(0.2, resume.set)
+    release = threading.Timer(2, resume.set)
     release.start()
     result = second.up(STACK, lambda: Thing("a", size=2), options=Options(lock_timeout=60))
 

@@ -69,8 +69,8 @@ def test_unserved_builtin_kind_fails_immediately(provider, server):
     assert len(server.requests) == 1
 
 
-def test_missing_kind_error_suggests_crd(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.objects.addressing.KIND_RETRY_DELAYS", (0.01,))
+@pytest.mark.virtual_clock
+def test_missing_kind_error_suggests_crd(provider, server):
     urn = "urn:pulumi:dev::project::kubernetes:example.com/v1:Zone::zone"
     zone = {"apiVersion": "example.com/v1", "kind": "Zone", "metadata": {"name": "z", "namespace": "n"}}
 

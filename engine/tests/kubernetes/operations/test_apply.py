@@ -229,10 +229,10 @@ def test_update_timeout_has_unknown_outcome(provider, server):
     finished.set()
 
 
-def test_skip_update_unreachable_keeps_state():
+def test_skip_update_unreachable_keeps_state(nobody):
     config = {
         "current-context": "x",
-        "clusters": [{"name": "x", "cluster": {"server": "http://127.0.0.1:1"}}],
+        "clusters": [{"name": "x", "cluster": {"server": nobody}}],
         "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}],
         "users": [{"name": "x", "user": {"token": "t"}}],
     }

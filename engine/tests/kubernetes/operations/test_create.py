@@ -90,8 +90,8 @@ def test_upsert_adopts_existing_object(server):
     assert server.requests[0].query["fieldManager"].startswith("pulumi-kubernetes-")
 
 
-def test_a_create_waits_for_its_namespace(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01, 0.01, 0.01))
+@pytest.mark.virtual_clock
+def test_a_create_waits_for_its_namespace(provider, server):
     missing = status(404, "NotFound", 'namespaces "default" not found')
     server.answers = [missing, missing, Response(201, live(inputs(a="1")))]
 
@@ -111,8 +111,8 @@ def test_cancel_stops_waiting_for_namespace(provider, server):
     assert len(server.requests) == 1
 
 
-def test_reports_missing_namespace(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01,))
+@pytest.mark.virtual_clock
+def test_reports_missing_namespace(provider, server):
     server.handler = lambda request: status(404, "NotFound", 'namespaces "default" not found')
 
     with pytest.raises(

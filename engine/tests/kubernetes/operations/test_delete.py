@@ -3,6 +3,7 @@
 import contextlib
 import json
 import queue
+import time
 
 import pytest
 
@@ -12,6 +13,8 @@ from engine.parallel_calls import using_slot_releaser
 from engine.provider import ProviderError
 from engine.tests.kubernetes.sample_config_map import PATH, delete, inputs, live, outputs
 from tests.tinyserver import Response, status
+
+pytestmark = pytest.mark.virtual_clock
 
 
 def test_delete_has_uid_precondition(provider, server):
@@ -164,8 +167,7 @@ def test_delete_response_with_object_does_not_hang(provider, server, answers):
     assert [request.method for request in server.requests] == ["DELETE", "GET"][: len(answers)]
 
 
-def test_polls_when_watch_is_forbidden(provider, server, monkeypatch):
-    monkeypatch.setattr("engine.kubernetes.operations.delete._POLL_SECONDS", 0.01)
+def test_polls_when_watch_is_forbidden(provider, server):
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     answers = iter([Response(200, lingering), Response(200, lingering), status(404, "NotFound", "gone")])
     server.handler = lambda request: (
@@ -178,9 +180,14 @@ def test_polls_when_watch_is_forbidden(provider, server, monkeypatch):
 
 def test_delete_timeout_names_finalizers(provider, server):
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
-    server.handler = lambda request: (
-        Response(stream=_closed_stream()) if request.query.get("watch") else Response(200, lingering)
-    )
+
+    def respond(request):
+        if not request.query.get("watch"):
+            return Response(200, lingering)
+        time.sleep(int(request.query["timeoutSeconds"]))
+        return Response(stream=_closed_stream())
+
+    server.handler = respond
 
     with pytest.raises(ProviderError, match=r"still exists after 1 s.*example\.com/guard"):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")), timeout=1)
@@ -203,10 +210,10 @@ def test_delete_succeeds_when_kind_is_gone(provider, server):
     assert [request.method for request in server.requests] == ["GET"]
 
 
-def test_unreachable_cluster_fails_delete_by_default(monkeypatch):
+def test_unreachable_cluster_fails_delete_by_default(nobody):
     config = {
         "current-context": "x",
-        "clusters": [{"name": "x", "cluster": {"server": "http://127.0.0.1:1"}}],
+        "clusters": [{"name": "x", "cluster": {"server": nobody}}],
         "contexts": [{"name": "x", "context": {"cluster": "x", "user": "x"}}],
         "users": [{"name": "x", "user": {"token": "t"}}],
     }
@@ -214,7 +221,7 @@ def test_unreachable_cluster_fails_delete_by_default(monkeypatch):
     strict.configure({"kubeconfig": json.dumps(config)})
     lenient.configure({"kubeconfig": json.dumps(config), "deleteUnreachable": "true"})
 
-    with pytest.raises(ProviderError, match=r"127\.0\.0\.1:1"):
+    with pytest.raises(ProviderError, match=nobody):
         delete(strict, inputs(a="1"), outputs(inputs(a="1")))
     delete(lenient, inputs(a="1"), outputs(inputs(a="1")))
 

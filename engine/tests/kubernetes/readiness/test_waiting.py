@@ -1,13 +1,14 @@
 """How waiting for an object ends."""
 
 import queue
-import threading
 import time
 
 import pytest
 
 from engine.provider import PartialFailure
 from tests.tinyserver import Response, status
+
+pytestmark = pytest.mark.virtual_clock
 
 URN = "urn:pulumi:dev::project::kubernetes:batch/v1:Job::build"
 
@@ -58,14 +59,16 @@ def test_failed_object_is_recorded_with_reasons(provider, server):
 def test_waiting_ends_at_the_annotations_timeout(provider, server):
     text = {"pulumi.com/timeoutSeconds": "1"}
     server.answers = [Response(201, live("1", **text))]
-    server.handler = lambda request: Response(stream=events())
+    server.handler = lambda request: (
+        time.sleep(int(request.query["timeoutSeconds"])) or Response(stream=events())
+    )
     started = time.monotonic()
 
     with pytest.raises(
         PartialFailure, match="Job default/build was not ready after 1 s; the Job has not completed"
     ):
         provider.create(urn=URN, inputs=job(**text))
-    assert time.monotonic() - started < 10
+    assert time.monotonic() - started == pytest.approx(1, abs=0.1)
 
 
 def test_objects_with_skip_await_are_not_watched(provider, server):
@@ -131,8 +134,7 @@ def test_watch_resumes_from_last_version(provider, server):
 
 
 @pytest.mark.parametrize("code", [403, 500])
-def test_failed_watch_falls_back_to_polling(provider, server, monkeypatch, code):
-    monkeypatch.setattr("engine.kubernetes.readiness.waiting._POLL_SECONDS", 0.01)
+def test_failed_watch_falls_back_to_polling(provider, server, code):
     versions = iter([live("2"), live("3", COMPLETE)])
 
     def respond(request):
@@ -152,7 +154,7 @@ def test_job_progress_resets_timeout(provider, server):
     def respond(request):
         if request.method == "POST":
             return Response(201, live("1", **{"pulumi.com/timeoutSeconds": "1"}))
-        threading.Event().wait(0.6)
+        time.sleep(0.6)
         return Response(stream=events(next(changes)))
 
     server.handler = respond
