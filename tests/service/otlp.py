@@ -11,6 +11,7 @@ from google.protobuf import json_format
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from tests.servers import serve_in_thread
+from tests.waiting import eventually
 
 
 class Collector:
@@ -51,6 +52,10 @@ class Collector:
                 self.resources.append(values(group.resource.attributes))
                 for scope in group.scope_spans:
                     self.spans.update({span.span_id.hex(): span for span in scope.spans})
+
+    def wait_for(self, count):
+        """Wait until there are so many spans."""
+        eventually(lambda: len(self.spans), until=lambda arrived: arrived >= count)
 
     def close(self):
         self._serving.close()

@@ -227,10 +227,13 @@ def signing(make, signatures):
 
 
 @pytest.fixture
-def world(signing, issuer):
+def world(signing, issuer, nobody):
     """A platform with every option: console, OIDC provider, signature keys and separate ports."""
     ports = {"durable_port": 8081, "broker_port": 8082}
-    return signing(console=True, identity=issuer.settings(), webhook_origins=("*",), **ports)
+    settings = {"function_url": f"{nobody}/{{name}}"}
+    return signing(
+        console=True, identity=issuer.settings(), webhook_origins=("*",), settings=settings, **ports
+    )
 
 
 def at(world, port, role=""):

@@ -13,7 +13,7 @@ from tests import s3server
 from tests.servers import serve_in_thread
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.virtual_clock, pytest.mark.usefixtures("s3_credentials")]
+pytestmark = pytest.mark.usefixtures("s3_credentials")
 
 KEY = "stack.json"
 
@@ -91,6 +91,7 @@ class _Handler(BaseHTTPRequestHandler):
         pass
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize(
     ("kind", "heeds", "requests"),
     [
@@ -150,6 +151,7 @@ def test_trusts_storage_only_if_one_writer_wins(kind: str, trusted: bool) -> Non
         assert open_probed_backend(storage).is_ordered() is trusted
 
 
+@pytest.mark.virtual_clock
 def test_lockless_write_fails_if_conditions_stop_working() -> None:
     with serve_in_thread(Storage("heeds")) as storage:
         backend = open_probed_backend(storage)
@@ -164,6 +166,7 @@ def test_lockless_write_fails_if_conditions_stop_working() -> None:
         assert backend.read(KEY) == b"2"
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize(("before", "after"), [("heeds", "unquoted"), ("unquoted", "heeds")])
 def test_storage_stays_trusted_after_etag_format_change(before: str, after: str) -> None:
     with serve_in_thread(Storage(before)) as storage:

@@ -28,8 +28,6 @@ from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
 
-pytestmark = pytest.mark.virtual_clock
-
 
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
@@ -131,6 +129,7 @@ def test_context_operations_are_idempotent(store_with):
     assert store.read(source("c/", CONTEXTS)) == {"a b/2": b"code", "p12/a2": b"archive"}
 
 
+@pytest.mark.virtual_clock
 def test_unavailable_storage_is_retryable(nobody, url, closed):
     store, objects = closed(S3Store(s3_settings(nobody))), closed(S3Objects(s3_settings(nobody)))
     calls = {store.read: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
@@ -196,6 +195,7 @@ def test_durable_runs_use_state_bucket(url, buckets, closed):
     assert (buckets / CONTEXTS / "runs/r1").read_bytes() == b"other"
 
 
+@pytest.mark.virtual_clock
 def test_durable_functions_require_conditional_writes(url, buckets, monkeypatch):
     monkeypatch.setattr(
         "kn_common.state_storage.s3_contention.KEYS", 1
@@ -268,6 +268,7 @@ def failing(client, closed, monkeypatch):
         yield make
 
 
+@pytest.mark.virtual_clock
 @cases(
     (LIST, (503, "SlowDown"), 1),
     ("parser.py", (500, "InternalError"), 3),
@@ -281,6 +282,7 @@ def test_transient_errors_are_retried(part, how, requests, failing):
     assert failing.requests.count(f"GET /{OURS}/p1/parser.py") == requests
 
 
+@pytest.mark.virtual_clock
 @cases(
     (LIST, (503, "SlowDown"), OURS, DependencyUnavailable, "SlowDown"),
     ("big.bin", (500, "InternalError"), OURS, DependencyUnavailable, "InternalError"),
@@ -300,6 +302,7 @@ def test_persistent_error_type_depends_on_bucket_owner(part, how, bucket, error,
     assert bool(failure.value.retry_after) == (bucket == OURS)
 
 
+@pytest.mark.virtual_clock
 @cases("drop", "stall")
 def test_context_upload_is_atomic(how, failing, client):
     with pytest.raises(DependencyUnavailable):
@@ -307,6 +310,7 @@ def test_context_upload_is_atomic(how, failing, client):
     assert "Contents" not in client.list_objects_v2(Bucket=BUILDS, Prefix="never/")
 
 
+@pytest.mark.virtual_clock
 def test_context_upload_retry_rewinds(failing, client):
     (archive := io.BytesIO(b"0123456789" * 1000)).seek(5)
     failing(f"PUT {BUILDS}", (503, "SlowDown"), times=2).put_context("again/c", archive)

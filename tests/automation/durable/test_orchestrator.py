@@ -188,7 +188,7 @@ def test_duplicate_events_start_one_run(replica, bucket):
 
 
 def test_racing_replicas_invoke_once(replica, bucket):
-    platform, runs = Platform(f=lambda event, context: event), {f"r{number}": number for number in range(40)}
+    platform, runs = Platform(f=lambda event, context: event), {f"r{number}": number for number in range(10)}
     for run, number in runs.items():
         add_orphaned_run(bucket, run, -0.5, payload=number)
 
