@@ -3,13 +3,15 @@
 import contextlib
 import fcntl
 import functools
+import hashlib
 import os
 import re
 import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Iterator, Mapping
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,6 +32,9 @@ GO_SETTINGS = {
 """The Go settings of our images, plus a build cache that persists between test runs."""
 GO_PROGRAMS = {"web": "web/parser.go", "plain": "plain/parser.go"}
 """The suite's parsers that are programs; `several` stands for all others. Benchmarks measure `plain`."""
+GO_BUILDS = Path(GO_SETTINGS["GOCACHE"]) / "builds"
+"""Finished builds, by the digest of their inputs. Go's own cache does not keep the output of the linker."""
+_UNUSED_BUILD_SECONDS = 24 * 3600
 
 
 @contextlib.contextmanager
@@ -86,18 +91,21 @@ class Interpreted:
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder."""
+        return FunctionProcess(self.command, self.lay_out(source), env)
+
+    def lay_out(self, source: Path) -> Path:
+        """Return a folder with the wrapper and a copy of this code."""
         folder = self.work / f"{self.language}-{source.parent.name}-{source.name}"
         if not folder.exists():
             shutil.copytree(source, folder / "code", ignore=shutil.ignore_patterns("__pycache__"))
             add_wrapper(self.language, folder)
-        return FunctionProcess(self.command, folder, env)
+        return folder
 
 
 @dataclass
 class Compiled:
     """Go: wrapper and code become one program, as in the image's first stage."""
 
-    work: Path
     toolchain: str = "local"
     """As GOTOOLCHAIN has it."""
     language: str = "go"
@@ -110,55 +118,108 @@ class Compiled:
         """Start the parser of that name."""
         if parser == "own_server":
             return self.start_folder(PARSERS / "go" / parser, env)
-        folder = self.work / f"go-parser-{parser if parser in GO_PROGRAMS else 'several'}"
-        if not folder.exists():
-            self._build(PARSERS / "go", GO_PROGRAMS.get(parser, "several/parser.go"), folder)
+        folder = self._build_function(PARSERS / "go", GO_PROGRAMS.get(parser, "several/parser.go"))
         return FunctionProcess([str(folder / "bin/function")], folder / "bin", {"PARSER": parser, **env})
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder that is a module."""
-        folder = self.work / f"go-{source.name}"
-        paths = [path for path in source.rglob("*") if path.is_file()]
-        code = in_memory({str(path.relative_to(source)): path.read_bytes() for path in paths})
+        code = in_memory(_read_files(source))
         entry = detect(code).entry
-        start = go_programs.plan_start(code, entry)
-        if not folder.exists():
-            self._build_programs(source, start, folder) if start else self._build(source, entry, folder)
-        command = [str(folder / "proxy"), *start.arguments] if start else [str(folder / "bin/function")]
-        return FunctionProcess(command, folder / "code", env)
+        if start := go_programs.plan_start(code, entry):
+            folder = self._build_programs(source, start)
+            return FunctionProcess([str(folder / "proxy"), *start.arguments], folder / "code", env)
+        folder = self._build_function(source, entry)
+        return FunctionProcess([str(folder / "bin/function")], folder / "code", env)
 
-    def _build_programs(self, source: Path, start: go_programs.Start, folder: Path) -> None:
-        """Build the proxy, and the programs into `bin` next to it."""
-        code, proxy = shutil.copytree(source, folder / "code"), self.work / "go-proxy"
-        patched_go = ["sh", str(GO_WRAPPER / go.PATCHED_GO)]
-        if not proxy.exists():
-            with go_cache_lock():
-                self._compile(patched_go, GO_WRAPPER / go.GO_PROXY_PACKAGE, proxy)
-        os.link(proxy, folder / "proxy")
-        for name, package in start.packages.items():
-            self._compile(patched_go, code / package, folder / "bin" / name)
+    def build_test(self, file: Path) -> Path:
+        """Compile a test file as part of the wrapper's package, and return the program."""
 
-    def _build(self, source: Path, entry: str, folder: Path) -> None:
-        """Build a module's function into `bin` of a folder, as the image's first stage does."""
-        code = shutil.copytree(source, folder / "code")
-        files = {str(path.relative_to(code)): path.read_bytes() for path in code.rglob("*") if path.is_file()}
-        shutil.copytree(GO_WRAPPER, code / go.GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
+        def build(folder: Path) -> None:
+            package = shutil.copytree(GO_WRAPPER, folder / "wrapper")
+            shutil.copy(file, package)
+            self._compile(["go", "test", "-c", "-vet=off"], package, folder / "test")
+
+        return self._build_once(build, file.read_bytes()) / "test"
+
+    @functools.cached_property
+    def version(self) -> str:
+        """The version and the platform, as `go version` prints them."""
+        return subprocess.check_output(["go", "version"], env=self._environment(), text=True)
+
+    def _build_programs(self, source: Path, start: go_programs.Start) -> Path:
+        """Return a folder with the proxy, and the programs in `bin`."""
+        command = ["sh", str(GO_WRAPPER / go.PATCHED_GO), "build"]
+
+        def build_proxy(folder: Path) -> None:
+            self._compile(command, GO_WRAPPER / go.GO_PROXY_PACKAGE, folder / "proxy")
+
+        def build(folder: Path) -> None:
+            code = shutil.copytree(source, folder / "code")
+            os.link(self._build_once(build_proxy) / "proxy", folder / "proxy")
+            for name, package in start.packages.items():
+                self._compile(command, code / package, folder / "bin" / name)
+
+        return self._build_once(build, _read_files(source), start.packages)
+
+    def _build_function(self, source: Path, entry: str) -> Path:
+        """Return a folder with a module's function in `bin`, built as in the image's first stage."""
+        files = _read_files(source)
         program = go.program(files, entry)
-        package = (code / entry).parent if program.in_code else code / go.GO_FOLDER / "function"
-        package.mkdir(exist_ok=True)
-        (package / go.GO_MAIN).write_text(program.main)
-        fill_go_cache()
-        self._compile(["go"], package, folder / "bin/function")
 
-    def _compile(self, compiler: list[str], package: Path, target: Path) -> None:
-        command = [*compiler, "build", "-ldflags=-s", "-o", str(target), "."]
-        environ = {**os.environ, **GO_SETTINGS, "GOTOOLCHAIN": self.toolchain}
-        done = subprocess.run(command, cwd=package, env=environ, capture_output=True, text=True, check=False)
+        def build(folder: Path) -> None:
+            code = shutil.copytree(source, folder / "code")
+            shutil.copytree(GO_WRAPPER, code / go.GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
+            package = (code / entry).parent if program.in_code else code / go.GO_FOLDER / "function"
+            package.mkdir(exist_ok=True)
+            (package / go.GO_MAIN).write_text(program.main)
+            self._compile(["go", "build"], package, folder / "bin/function")
+
+        return self._build_once(build, files, entry, program.main)
+
+    def _build_once(self, build: Callable[[Path], None], *inputs: object) -> Path:
+        """Return the folder that `build` fills, or that it has filled from the same inputs before."""
+        key = repr((self.version, GO_SETTINGS, _hash_build_tools(), inputs))
+        folder = GO_BUILDS / hashlib.sha256(key.encode()).hexdigest()
+        if not folder.exists():
+            GO_BUILDS.mkdir(parents=True, exist_ok=True)
+            _delete_unused_builds()
+            with tempfile.TemporaryDirectory(dir=GO_BUILDS) as staging:
+                build(Path(staging))
+                with contextlib.suppress(OSError):  # another process has finished the same build
+                    Path(staging).rename(folder)
+        os.utime(folder)
+        return folder
+
+    def _compile(self, command: list[str], package: Path, target: Path) -> None:
+        command, env = [*command, "-ldflags=-s", "-o", str(target), "."], self._environment()
+        with go_cache_lock():
+            done = subprocess.run(command, cwd=package, env=env, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
+
+    def _environment(self) -> dict[str, str]:
+        return {**os.environ, **GO_SETTINGS, "GOTOOLCHAIN": self.toolchain}
+
+
+def _read_files(folder: Path) -> dict[str, bytes]:
+    paths = sorted(path for path in folder.rglob("*") if path.is_file())
+    return {str(path.relative_to(folder)): path.read_bytes() for path in paths}
+
+
+@functools.cache
+def _hash_build_tools() -> str:
+    """Return a digest of the wrapper and of this file, which has the build commands."""
+    return hashlib.sha256(repr(_read_files(GO_WRAPPER)).encode() + Path(__file__).read_bytes()).hexdigest()
+
+
+def _delete_unused_builds() -> None:
+    for folder in GO_BUILDS.iterdir():
+        with contextlib.suppress(OSError):  # another process is deleting it
+            if folder.stat().st_mtime < time.time() - _UNUSED_BUILD_SECONDS:
+                shutil.rmtree(folder)
 
 
 def toolchains(work: Path, names: Collection[str] = ()) -> dict[str, Interpreted | Compiled]:
-    """Return all runtimes by language, with their folders in `work`.
+    """Return all runtimes by language, with the folders of the interpreted ones in `work`.
 
     `names`, such as python3.13, ask for other versions than those on the PATH. Raises Missing.
     """
@@ -168,5 +229,5 @@ def toolchains(work: Path, names: Collection[str] = ()) -> dict[str, Interpreted
     return {
         "python": Interpreted("python", (python, "-m", "wrapper"), work),
         "nodejs": Interpreted("nodejs", (node, "wrapper/main.js"), work),
-        "go": Compiled(work, versions.go(requested["go"]) if "go" in requested else "local"),
+        "go": Compiled(versions.go(requested["go"]) if "go" in requested else "local"),
     }
