@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 import pytest
 
-from kn_common.free_ports import free_port
+from runtimes.python.wrapper.own_server import assign_port
 
 PYTHON_APPLICATIONS = """
 def inner(environ, start_response):
@@ -109,7 +109,7 @@ def test_start_command_may_use_only_one_other_port(functions, language):
 
 @pytest.mark.parametrize("language", OWN_SERVERS)
 def test_start_command_may_name_port_of_wrapper(functions, language):
-    port = str(free_port(0))
+    port = str(assign_port({}))
     command = {"python": "python -m http.server -b 127.0.0.1 $PORT", "nodejs": "node a.js"}[language]
     files = {
         "a.js": f"{SERVE}serve('shop').listen(process.env.PORT)",

@@ -1,8 +1,8 @@
-"""The port in a server's $PORT is free but not reserved, so another process on the machine can take it."""
+"""The port in a server's $PORT is reserved, so that no other process on the machine gets it."""
 
 import socket
 
-from tests.runtimes.process import PATIENCE_SECONDS
+import pytest
 
 SHELL = 'web: echo "{\\"message\\": \\"assigned\\", \\"port\\": $PORT}"; sleep 600'
 GO = """package main
@@ -17,13 +17,12 @@ func main() {
 """
 
 
-def test_listener_of_another_process_is_not_taken_for_the_server(launch, language):
+def test_port_is_reserved_before_the_server_listens(launch, language):
     if language == "go":
         function = launch({"main.go": GO, "go.mod": "module shop\n\ngo 1.24\n"}, HANDLER="web:main.main")
     else:
         function = launch({"Procfile": SHELL}, HANDLER="web:Procfile")
-    with socket.create_server(("127.0.0.1", function.wait_for_record(message="assigned")["port"])) as other:
-        other.settimeout(PATIENCE_SECONDS)
-        for _ in range(3):  # A wrapper that accepts a listener connects to it at most twice.
-            other.accept()[0].close()
+    port = function.wait_for_record(message="assigned")["port"]
+    with socket.socket() as other, pytest.raises(OSError, match="Address already in use"):
+        other.bind(("127.0.0.1", port))
     assert "ready" not in [record["message"] for record in function.records()]

@@ -56,12 +56,13 @@ SERVERS = (
     "waitress==3.0.2",
 )
 UNKNOWN_SERVER = """
-import http.server, os
+import http.server, os, socketserver
 class Shop(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + self.client_address[0].encode())
-http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Shop).serve_forever()
+socketserver.TCPServer(("127.0.0.1", int(os.environ["PORT"])), Shop).serve_forever()
 """
+"""A server that the wrapper does not patch, and that does not set SO_REUSEADDR."""
 
 
 def project(command, **files):

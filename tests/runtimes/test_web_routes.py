@@ -8,7 +8,7 @@ import psutil
 import pytest
 
 from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
-from kn_common.free_ports import free_port
+from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import JSON, PATIENCE_SECONDS
 
@@ -173,7 +173,7 @@ def test_custom_server_dies_with_killed_function(run):
 
 @only(*BOTH)
 def test_custom_server_must_use_assigned_port(launch):
-    port = str(free_port(0))
+    port = str(assign_port({}))
     status, message = launch("own_server", **CUSTOM_SERVER, PORT=port, FIXED=port).fatal_error()
     assert status == 1
     assert message.endswith("status 1; it must listen on the port in $PORT")

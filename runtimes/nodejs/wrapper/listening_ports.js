@@ -29,21 +29,7 @@ function expectsAssignedPort(command = '') {
   return search('.');
 }
 
-/** Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc. */
-function portsOfSession(session) {
-  return portsOfProcesses((pid) => readStatus(pid).session === session);
-}
-
-/**
- * Return whether a server listens on a port, and is not known to belong to an unrelated process. The port in $PORT is
- * not reserved. Outside of a pod, any process on the machine can take it.
- */
-async function isServedBySession(port, session) {
-  if (!(await acceptsConnections(port))) return false;
-  if (portsOfProcesses((pid) => pid !== process.pid && !descendsFrom(pid, session)).includes(port)) return false;
-  return acceptsConnections(port); // an unrelated listener may have closed during the search
-}
-
+/** Return whether a server listens on a port of the loopback interface. */
 async function acceptsConnections(port) {
   const socket = net.connect(port, 'localhost');
   const isConnected = await once(socket, 'connect').catch(() => false);
@@ -51,25 +37,19 @@ async function acceptsConnections(port) {
   return Boolean(isConnected);
 }
 
-/** Return whether a process or one of its ancestors is in a session. Process managers start new ones. */
-function descendsFrom(pid, session) {
-  const status = readStatus(pid);
-  return status.session === session || (status.parent > 0 && descendsFrom(status.parent, session));
-}
-
-function readStatus(pid) {
-  const [, parent, , session] = readText(`/proc/${pid}/stat`).split(') ').at(-1).split(' ').map(Number);
-  return { parent, session };
-}
-
-function portsOfProcesses(isSelected) {
+/** Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc. */
+function portsOfSession(session) {
   const list = (folder) => attempt(() => fs.readdirSync(folder), []);
-  const members = list('/proc').filter((pid) => /^\d+$/.test(pid) && isSelected(Number(pid)));
+  const members = list('/proc').filter((pid) => /^\d+$/.test(pid) && sessionOf(pid) === session);
   if (!members.length) return [];
   const sockets = new Set(members.flatMap((pid) => list(`/proc/${pid}/fd`).map((fd) => attempt(() => fs.readlinkSync(`/proc/${pid}/fd/${fd}`)))));
   const rows = ['tcp', 'tcp6'].flatMap((table) => readText(`/proc/net/${table}`).split('\n')).map((line) => line.trim().split(/\s+/));
   const listening = rows.filter((row) => row[3] === LISTEN_STATE && sockets.has(`socket:[${row[9]}]`));
   return [...new Set(listening.map((row) => parseInt(row[1].split(':').at(-1), 16)))].sort((a, b) => a - b);
+}
+
+function sessionOf(pid) {
+  return Number(readText(`/proc/${pid}/stat`).split(') ').at(-1).split(' ')[3]);
 }
 
 function readText(file) {
@@ -85,4 +65,4 @@ function attempt(read, fallback) {
   }
 }
 
-module.exports = { expectsAssignedPort, isServedBySession, portsOfSession };
+module.exports = { acceptsConnections, expectsAssignedPort, portsOfSession };

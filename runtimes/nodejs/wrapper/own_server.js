@@ -15,7 +15,7 @@ const { pipeline } = require('node:stream/promises');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { adaptApplication } = require('./applications');
 const { HandlerError } = require('./handlers');
-const { expectsAssignedPort, isServedBySession, portsOfSession } = require('./listening_ports');
+const { acceptsConnections, expectsAssignedPort, portsOfSession } = require('./listening_ports');
 const logs = require('./logs');
 const { ATTRIBUTES_HEADER } = require('./publishing');
 
@@ -31,9 +31,7 @@ const exit = process.exit.bind(process);
 
 /** Start the server and return it once it listens. Its `end` stops it. Rejects with HandlerError. */
 async function startServer(settings) {
-  const probe = await reservePort('127.0.0.1', 0);
-  const assignedPort = probe.address().port;
-  await once(probe.close(), 'close');
+  const assignedPort = await assignPort();
   const command = readCommand().replace(PORT_OPTION, (option, name, port) => (Number(port) === settings.port ? name + assignedPort : option));
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
@@ -67,6 +65,15 @@ function readCommand() {
   throw new HandlerError('no start command found; add a `start` script, or a Procfile with the line `web: COMMAND`');
 }
 
+/** Return a free port. Outside of a pod it stays reserved, as runtimes/python/wrapper/own_server.py explains. */
+async function assignPort() {
+  const listener = await reservePort('127.0.0.1', 0);
+  const { port } = listener.address();
+  if (!process.env.KUBERNETES_SERVICE_HOST) await once(net.connect(port, '127.0.0.1').resume(), 'close');
+  await once(listener.close(), 'close');
+  return port;
+}
+
 async function reservePort(host, port) {
   const server = net.createServer((socket) => socket.destroy()).listen({ host, port });
   await once(server, 'listening');
@@ -79,7 +86,7 @@ async function waitUntilListening(child, port, command) {
   for (let deadline = Date.now() + LISTEN_SECONDS * 1000; Date.now() < deadline; await sleep(20)) {
     const status = child.exitCode ?? child.signalCode;
     if (status !== null) return { reason: `exited with status ${status}` };
-    if (await isServedBySession(port, child.pid)) return { port };
+    if (await acceptsConnections(port)) return { port };
     if (Date.now() < nextSearch) continue;
     nextSearch = portsOfSession(child.pid).length ? Infinity : Date.now() + SEARCH_MILLISECONDS;
     if (nextSearch === Infinity && !expectsAssignedPort(command)) deadline = Date.now() + SETTLE_MILLISECONDS;

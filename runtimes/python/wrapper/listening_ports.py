@@ -5,7 +5,6 @@ import glob
 import os
 import re
 import socket
-from collections.abc import Callable
 
 _READS_PORT = re.compile(rb"""['"]PORT['"]|\$\{?PORT\b|\benv\.PORT\b""")
 _DEFAULTS_TO_PORT = re.compile(r"\b(?:gunicorn|uvicorn|flask)\b")
@@ -34,46 +33,20 @@ def expects_assigned_port(command: str) -> bool:
     return False
 
 
-def ports_of_session(session: int) -> list[int]:
-    """Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc."""
-    return _ports_of_processes(lambda pid: os.getsid(pid) == session)
-
-
-def is_served_by_session(port: int, session: int) -> bool:
-    """Return whether a server listens on a port, and is not known to belong to an unrelated process.
-
-    The port in $PORT is not reserved. Outside of a pod, any process on the machine can take it.
-    """
-    return (
-        _accepts_connections(port)
-        and port
-        not in _ports_of_processes(lambda pid: pid != os.getpid() and not _descends_from(pid, session))
-        and _accepts_connections(port)  # An unrelated listener may have closed during the search.
-    )
-
-
-def _accepts_connections(port: int) -> bool:
+def accepts_connections(port: int) -> bool:
+    """Return whether a server listens on a port of the loopback interface."""
     with contextlib.suppress(OSError), socket.create_connection(("localhost", port), timeout=1):
         return True
     return False
 
 
-def _descends_from(pid: int, session: int) -> bool:
-    """Return whether a process or one of its ancestors is in a session. Process managers start new ones."""
-    while pid:
-        with open(f"/proc/{pid}/stat", "rb") as file:
-            _, parent, _, process_session, *_ = file.read().rpartition(b")")[2].split()
-        if int(process_session) == session:
-            return True
-        pid = int(parent)
-    return False
-
-
-def _ports_of_processes(is_selected: Callable[[int], bool]) -> list[int]:
+def ports_of_session(session: int) -> list[int]:
+    """Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc."""
     sockets = set()
     for process in glob.glob("/proc/[0-9]*"):
         with contextlib.suppress(OSError):
-            for link in glob.glob(f"{process}/fd/*") if is_selected(int(os.path.basename(process))) else ():
+            is_member = os.getsid(int(os.path.basename(process))) == session
+            for link in glob.glob(f"{process}/fd/*") if is_member else ():
                 with contextlib.suppress(OSError):  # The file has just been closed.
                     sockets.add(os.readlink(link))
     ports = set()

@@ -56,8 +56,7 @@ _log = logging.getLogger("wrapper")
 def start_server(settings: Settings) -> Application:
     """Start the server, and return it once it is listening. Raises HandlerError."""
     command = _read_command()
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = assign_port(os.environ)
     command = re.sub(rf"{_PORT_OPTION}{settings.port}\b", rf"\g<1>{port}", command)
     command = re.sub(r"\bPYTHONPATH=", lambda match: f"{match[0]}{shlex.quote(_PRELOAD)}:", command)
     defaults = {
@@ -94,6 +93,21 @@ def start_server(settings: Settings) -> Application:
     return application
 
 
+def assign_port(environ: Mapping[str, str]) -> int:
+    """Return a free port for a server that cannot inherit a socket.
+
+    Outside of a pod, other processes share the ports. A connection that is closed from the port's side stays
+    in TIME_WAIT for up to a minute. Meanwhile, the kernel does not choose the port for any other socket, but
+    a server with SO_REUSEADDR can bind it. In a pod, a server does not need that option.
+    """
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address: tuple[str, int] = listener.getsockname()
+        if not environ.get("KUBERNETES_SERVICE_HOST"):
+            with socket.create_connection(address):
+                listener.accept()[0].close()
+    return address[1]
+
+
 def _read_command() -> str:
     if command := os.environ.get("KNATIVE_LAMBDA_START"):  # Set if the build has already run some steps.
         return unquote(command)
@@ -108,7 +122,7 @@ def _wait_until_listening(process: "subprocess.Popen[bytes]", port: int, command
     deadline, is_searching = time.monotonic() + _LISTEN_SECONDS, True
     next_search = time.monotonic() + _POLL_SECONDS
     while process.poll() is None and time.monotonic() < deadline:
-        if listening_ports.is_served_by_session(port, process.pid):
+        if listening_ports.accepts_connections(port):
             return port
         if is_searching and time.monotonic() > next_search:
             next_search = time.monotonic() + _POLL_SECONDS

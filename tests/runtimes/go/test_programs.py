@@ -2,7 +2,7 @@
 
 import pytest
 
-from kn_common.free_ports import free_port
+from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.conftest import go_module
 from tests.runtimes.process import TRACEPARENT
 
@@ -22,26 +22,26 @@ func main() {
 """
 
 
-@pytest.mark.parametrize(
-    "env",
-    [{"SERVERS": "localhost:0"}, {"ADDRESS": ":8080", "SERVERS": "localhost:0"}],
-    ids=["on $PORT", "on a fixed port"],
-)
-def test_main_server_gets_requests_in_two_instances(functions, env):
-    for function in [functions.run("go", "own_server", **WEB, **env) for _ in range(2)]:
+@pytest.mark.parametrize("has_fixed_port", [False, True])
+def test_main_server_gets_requests_in_two_instances(functions, has_fixed_port):
+    env = {"SERVERS": "localhost:0", "ADDRESS": f":{assign_port({})}" if has_fixed_port else ""}
+    for function in [functions.launch("go", "own_server", **WEB, **env) for _ in range(2)]:
+        function.started()
         assert function.request("GET", "/orders").data[:2] == ["GET", "/orders"]
 
 
 def test_program_may_ask_for_the_wrappers_port(functions):
-    port = free_port(0)
+    port = assign_port({})
     function = functions.run("go", "own_server", **WEB, PORT=str(port), ADDRESS=f":{port}")
     assert function.request("GET", "/").status == 200
     assert function.request("GET", "/", None, {"host": "other.example.com"}).status == 403
 
 
 def test_two_servers_without_port_variable_are_rejected(functions):
-    status, message = functions.launch("go", "own_server", **WEB, SERVERS=":81", ADDRESS=":82").fatal_error()
-    assert (status, "has servers on :81 and :82" in message) == (1, True)
+    first, second = (f":{assign_port({})}" for _ in range(2))
+    status, message = functions.launch("go", "own_server", **WEB, SERVERS=first, ADDRESS=second).fatal_error()
+    assert status == 1
+    assert f"has servers on {first} and {second}" in message
 
 
 def test_request_keeps_client_and_context(shared):

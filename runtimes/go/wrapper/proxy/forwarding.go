@@ -55,7 +55,7 @@ func newForwarder(p *program, address string, relay *emitRelay) *forwarder {
 func (f *forwarder) preferAssignedPort() {
 	address := f.program.assignedAddress()
 	for start := time.Now(); time.Since(start) < startTimeout; time.Sleep(latePollInterval) {
-		if f.program.servesAssignedPort() {
+		if isListening(address) {
 			f.address.Store(&address)
 			return
 		}

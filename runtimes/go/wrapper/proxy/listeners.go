@@ -76,7 +76,7 @@ func (p *program) awaitServer(ctx context.Context, hints sourceHints) (string, e
 		if index := slices.IndexFunc(listeners, func(l listener) bool { return l.port() == p.port }); index >= 0 {
 			return listeners[index].actual, nil
 		}
-		if p.servesAssignedPort() { // without net.Listen, or in a program that was not compiled here
+		if isListening(p.assignedAddress()) { // without net.Listen, or in a program that was not compiled here
 			return p.assignedAddress(), nil
 		}
 		candidates := likelyServers(listeners)

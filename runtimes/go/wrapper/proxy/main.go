@@ -92,11 +92,10 @@ func start(command string, hints sourceHints, ownPort int) (wrapper.Application,
 }
 
 func launch(command string, ownPort int, variables ...string) (*program, error) {
-	probe, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := assignPort()
 	if err != nil {
 		return nil, err
 	}
-	_ = probe.Close()
 	report, err := os.CreateTemp("", ".knative-lambda-listeners-")
 	if err != nil {
 		return nil, err
@@ -108,7 +107,7 @@ func launch(command string, ownPort int, variables ...string) (*program, error) 
 	}
 	p := &program{
 		process: exec.Command("/bin/sh", "-c", shellPrefix+command), exited: make(chan struct{}),
-		port: strconv.Itoa(probe.Addr().(*net.TCPAddr).Port), report: report.Name(),
+		port: strconv.Itoa(port), report: report.Name(),
 	}
 	p.process.Env = append(append(os.Environ(), variables...),
 		"HOST=127.0.0.1", "PORT="+p.port, "PATH="+filepath.Join(filepath.Dir(executable), "bin")+":"+os.Getenv("PATH"),
@@ -129,6 +128,29 @@ func launch(command string, ownPort int, variables ...string) (*program, error) 
 		close(p.exited)
 	}()
 	return p, nil
+}
+
+// assignPort returns a free port. Outside of a pod it stays reserved, as runtimes/python/wrapper/own_server.py explains.
+func assignPort() (int, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	defer listener.Close()
+	address := listener.Addr().(*net.TCPAddr)
+	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
+		return address.Port, nil
+	}
+	client, err := net.DialTCP("tcp", nil, address)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	accepted, err := listener.Accept()
+	if err != nil {
+		return 0, err
+	}
+	return address.Port, accepted.Close()
 }
 
 // stop asks the program to exit, and waits until it has or the context ends. Closing the pipe then kills it.

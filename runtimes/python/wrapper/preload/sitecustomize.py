@@ -3,7 +3,8 @@
 `own_server` puts this folder on PYTHONPATH, so Python imports this module at startup. It corrects the WSGI
 environ or the ASGI scope where each server creates it. The wrapper has checked the forwarding headers.
 
-It also keeps the invocation's event attributes for `kn_lambda.emit`, in the request's thread or task.
+It also keeps the invocation's event attributes for `kn_lambda.emit`, in the request's thread or task, and
+lets the server bind its reserved port.
 """
 
 import contextvars
@@ -90,6 +91,20 @@ class _ServerFinder:
         return spec
 
 
+def _allow_binding_reserved_port(port: str) -> None:
+    """Set SO_REUSEADDR, which `own_server.assign_port` requires and `socketserver.TCPServer` omits."""
+    import socket
+
+    original = socket.socket.bind
+
+    def bind(self: socket.socket, address: Any, /) -> None:
+        if self.family in (socket.AF_INET, socket.AF_INET6) and str(address[1]) == port:
+            self.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        original(self, address)
+
+    socket.socket.bind = bind  # type: ignore[assignment, method-assign]
+
+
 def _run_shadowed_module() -> None:
     """Run the sitecustomize module of the project or the system, which this one hides."""
     folders = [folder for folder in sys.path if folder != os.path.dirname(__file__)]
@@ -100,4 +115,6 @@ def _run_shadowed_module() -> None:
 
 sys.path += filter(None, os.environ.get("KNATIVE_LAMBDA_SHARED_FOLDERS", "").split(os.pathsep))  # see main.py
 sys.meta_path.insert(0, _ServerFinder())
+if not os.environ.get("KUBERNETES_SERVICE_HOST"):
+    _allow_binding_reserved_port(os.environ.get("PORT", ""))
 _run_shadowed_module()
