@@ -73,7 +73,7 @@ func (r *recording) finish(c *invocation) {
 	case r.tracer.queue <- r:
 	default: // the queue is full
 	}
-	if len(r.tracer.queue) >= batchSize {
+	if len(r.tracer.queue) >= batchSize-1 { // run has taken the first recording of the batch
 		select {
 		case r.tracer.batchFull <- struct{}{}:
 		default:
