@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from tests.tinyserver import Response, TinyServer
-from tests.waiting import eventually
+from tests.waiting import SECONDS, eventually
 
 DIGEST = "sha256:" + "ab" * 32
 POD_PATH = "/api/v1/namespaces/knative-lambda-local/pods/kaniko-build-acme-p1-x"
@@ -89,7 +89,7 @@ class Monitor(subprocess.Popen):
         super().__init__(command, cwd=Path(__file__).parents[2], env=env, stdout=subprocess.DEVNULL)
 
     def exit_status(self):
-        return self.wait(10)
+        return self.wait(SECONDS)
 
     def peak_memory_mib(self):
         return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1]) / 1024

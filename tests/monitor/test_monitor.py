@@ -8,7 +8,6 @@ import runpy
 import select
 import signal
 import subprocess
-import threading
 import time
 import uuid
 from signal import SIGTERM
@@ -22,6 +21,7 @@ from tests.certificates import Certificate
 from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, pod, terminated_state
 from tests.monitor.trivy_report import SBOM, install_fake_trivy, report, vulnerability
 from tests.tinyserver import Response, TinyServer
+from tests.virtual_clock import VirtualClock
 
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
 BUILT, FAILED = (
@@ -36,10 +36,10 @@ KILLED_SCANNER = pod(
 
 
 class MonitorHarness:
-    """Runs the monitor in this process, with a fake clock instead of sleeps."""
+    """Runs the monitor in this process, on the virtual clock."""
 
     def __init__(self, folder, monkeypatch, capsys):
-        self.api, self.broker, self.now, self.meanwhile = ApiServer(), Broker(), 0.0, lambda: None
+        self.api, self.broker, self.meanwhile = ApiServer(), Broker(), lambda: None
         self.folder, self.monkeypatch, self.capsys = folder, monkeypatch, capsys
         (folder / "token").write_text("secret-1\n")
         self.variables = {
@@ -57,22 +57,21 @@ class MonitorHarness:
             "KUBERNETES_API_URL": self.api.url,
         }
 
-    def pause(self, seconds, sleep=time.sleep):
-        if threading.current_thread() is not threading.main_thread():  # not the monitor's
-            sleep(seconds)
-            return
-        self.now += max(seconds, 1e-6)
+    def pause(self, seconds):
+        """Replace the monitor's `select`, whose timeout the kernel measures."""
+        time.sleep(seconds)
         self.meanwhile()
 
     def run(self, *steps, **variables):
         """Run the monitor against these API server steps, and return its exit status."""
         self.api.steps = list(steps)
-        with self.monkeypatch.context() as patch, pytest.raises(SystemExit) as end:  # noqa: PT012
+        with VirtualClock().install(), self.monkeypatch.context() as patch:
             patch.setattr(os, "environ", self.variables | variables)
-            patch.setattr(time, "monotonic", lambda: self.now)
-            patch.setattr(time, "sleep", self.pause)
             patch.setattr(select, "select", lambda read, write, errors, seconds: self.pause(seconds))
-            runpy.run_module("monitor", run_name="__main__")
+            started_at = time.monotonic()
+            with pytest.raises(SystemExit) as end:
+                runpy.run_module("monitor", run_name="__main__")
+            self.seconds = time.monotonic() - started_at
         self.log = [json.loads(line) for line in self.capsys.readouterr().out.splitlines()]
         return end.value.code
 
@@ -181,7 +180,7 @@ def test_reports_failure_without_log(steps, variables, told, world):
 def test_cancelled_or_running_build_has_no_event(steps, status, last_words, world):
     assert (world.run(*steps), world.broker.requests) == (status, [])
     assert world.log[-1]["msg"].startswith(last_words)
-    assert world.now < 3
+    assert world.seconds < 3
 
 
 def test_polls_through_errors_and_token_rotation(world):
@@ -190,7 +189,9 @@ def test_polls_through_errors_and_token_rotation(world):
         (world.folder / "token").write_text("secret-2")
 
     times = []
-    assert world.reported_data(500, 503, 403, 429, renew, *[lambda: times.append(world.now)] * 20, BUILT)
+    assert world.reported_data(
+        500, 503, 403, 429, renew, *[lambda: times.append(time.monotonic())] * 20, BUILT
+    )
     assert max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.5
 
 
@@ -225,7 +226,7 @@ def test_retries_event_until_accepted(world):
     world.broker.failures = [Response(503), slower, Response(404), Response(400, "no")]
     assert world.reported_data(BUILT)
 
-    pauses = [round(later - earlier, 6) for earlier, later in itertools.pairwise(world.broker.tries)]
+    pauses = [round(later - earlier, 2) for earlier, later in itertools.pairwise(world.broker.tries)]
     assert (pauses[0] <= 0.25, pauses[1], pauses[2] <= 1, pauses[3] >= 15) == (True, 9, True, True)
     assert [(record["status"], record["error"]) for record in world.log if record["level"] == "error"] == [
         (400, '"no"')
