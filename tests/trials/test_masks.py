@@ -12,20 +12,6 @@ from tests.trials.test_recorded_invocations import ORDER
 MAIL, OTHER = "one@example.org", "two@example.org"
 
 
-@pytest.fixture(params=["shop", "shop-js", "shop-go"])
-def mask(request, workbench):
-    """Return values as a runtime stores them when it masks `mail`."""
-    if missing := workbench.missing(request.param):
-        pytest.skip(missing)
-
-    def stored(*values):
-        events = [{**ORDER, "extra": value} for value in values]
-        calls = workbench.kept(request.param, events, HistorySettings(mask=("mail",)))
-        return [json.loads(call.sample["body"])["extra"] for call in calls]
-
-    return stored
-
-
 def replace_slowly(text, strings):
     """Do what Replacer does, by comparing every string at every position."""
     spans = sorted(
@@ -57,50 +43,75 @@ def test_replacer_finds_every_occurrence():
         ]
 
 
-def test_all_runtimes_find_every_occurrence(mask):
-    cases = random_cases(60)
-    masked = mask(*({"text": text, "mail": strings} for strings, text in cases))
-    assert [result["text"] for result in masked] == [replace_slowly(text, strings) for strings, text in cases]
-
-
-def test_masks_keys_without_losing_entries(mask):
-    keys = {MAIL: 1, OTHER: 2, "masked": 3, "masked-2": 4, f"to {MAIL}": 5}
-    plain, nested, own_name = mask(
-        {"orders": keys, "mail": [MAIL, OTHER]},
-        {"body": json.dumps({MAIL: 1}), "mail": {MAIL: MAIL}},
-        {"mail": "mail", "__proto__": {"note": "mail"}},
-    )
-    assert plain["orders"] == {"masked-3": 1, "masked-4": 2, "masked": 3, "masked-2": 4, "to masked": 5}
-    assert (json.loads(nested["body"]), nested["mail"]) == ({"masked": 1}, {"masked": "masked"})
-    assert own_name == {"mail": "masked", "__proto__": {"note": "masked"}}
-
-
-def test_masks_values_in_urls_and_json(mask):
-    values = ["Ada L@ve", '{"key": 1}', "mask"]
-    (masked,) = mask(
-        {"mail": values, "copies": ["/Ada%20L%40ve?q=Ada+L%40ve&MAIL=x", '{"key": 1}', "a mask"]}
-    )
-    assert masked["copies"] == ["/masked?q=masked&MAIL=masked", "masked", "a masked"]
-
-
-def test_masks_many_values_in_keys_and_strings(mask):
-    mails = [f"u{number}@ex.org" for number in range(480)]
-    (masked,) = mask(
-        {"mail": mails, "notes": [f"to {address}" for address in mails], "by": dict.fromkeys(mails, 1)}
-    )
-    assert (set(masked["notes"]), len(masked["by"])) == ({"to masked"}, 480)
-    assert "@" not in json.dumps(masked)
-
-
-def test_deeply_nested_json_does_not_grow_exponentially(mask):
+def nest_json(levels):
     text = json.dumps({"mail": MAIL})
-    for _ in range(40):  # these escapes grow slowly; the usual ones double with each level
+    for _ in range(levels):  # these escapes grow slowly; the usual ones double with each level
         text = '["' + text.replace("\\", "\\u005c").replace('"', "\\u0022") + '"]'
-    (masked,) = mask(text)
-    assert len(masked) < 200
-    assert "masked" in masked
+    return text
 
 
-def test_masks_lone_surrogate(mask):
-    (masked,) = mask({"mail": "one\ud83d", "note": "to one\ud83d"})
-    assert masked == {"mail": "masked", "note": "to masked"}
+SEARCHES = random_cases(60)
+MAILS = [f"u{number}@ex.org" for number in range(480)]
+VALUES = {
+    **{number: {"text": text, "mail": strings} for number, (strings, text) in enumerate(SEARCHES)},
+    "keys": {
+        "orders": {MAIL: 1, OTHER: 2, "masked": 3, "masked-2": 4, f"to {MAIL}": 5},
+        "mail": [MAIL, OTHER],
+    },
+    "nested keys": {"body": json.dumps({MAIL: 1}), "mail": {MAIL: MAIL}},
+    "own name": {"mail": "mail", "__proto__": {"note": "mail"}},
+    "encoded": {
+        "mail": ["Ada L@ve", '{"key": 1}', "mask"],
+        "copies": ["/Ada%20L%40ve?q=Ada+L%40ve&MAIL=x", '{"key": 1}', "a mask"],
+    },
+    "many": {"mail": MAILS, "notes": [f"to {address}" for address in MAILS], "by": dict.fromkeys(MAILS, 1)},
+    "deep": nest_json(40),
+    "surrogate": {"mail": "one\ud83d", "note": "to one\ud83d"},
+}
+
+
+@pytest.fixture(scope="module", params=["shop", "shop-js", "shop-go"])
+def masked(request, workbench):
+    """VALUES as a runtime stores them when it masks `mail`."""
+    if missing := workbench.missing(request.param):
+        pytest.skip(missing)
+    events = [{**ORDER, "extra": value} for value in VALUES.values()]
+    calls = workbench.kept(request.param, events, HistorySettings(mask=("mail",)))
+    return {name: json.loads(call.sample["body"])["extra"] for name, call in zip(VALUES, calls, strict=True)}
+
+
+def test_all_runtimes_find_every_occurrence(masked):
+    texts = [masked[number]["text"] for number in range(len(SEARCHES))]
+    assert texts == [replace_slowly(text, strings) for strings, text in SEARCHES]
+
+
+def test_masks_keys_without_losing_entries(masked):
+    assert masked["keys"]["orders"] == {
+        "masked-3": 1,
+        "masked-4": 2,
+        "masked": 3,
+        "masked-2": 4,
+        "to masked": 5,
+    }
+    assert json.loads(masked["nested keys"]["body"]) == {"masked": 1}
+    assert masked["nested keys"]["mail"] == {"masked": "masked"}
+    assert masked["own name"] == {"mail": "masked", "__proto__": {"note": "masked"}}
+
+
+def test_masks_values_in_urls_and_json(masked):
+    assert masked["encoded"]["copies"] == ["/masked?q=masked&MAIL=masked", "masked", "a masked"]
+
+
+def test_masks_many_values_in_keys_and_strings(masked):
+    assert set(masked["many"]["notes"]) == {"to masked"}
+    assert len(masked["many"]["by"]) == len(MAILS)
+    assert "@" not in json.dumps(masked["many"])
+
+
+def test_deeply_nested_json_does_not_grow_exponentially(masked):
+    assert len(masked["deep"]) < 200
+    assert "masked" in masked["deep"]
+
+
+def test_masks_lone_surrogate(masked):
+    assert masked["surrogate"] == {"mail": "masked", "note": "to masked"}
