@@ -3,6 +3,9 @@
 The inputs are the environment and the functions in `parsers/<language>/<name>/`, which behave alike in every
 language. The outputs are HTTP responses, log lines and the exit status. Nothing is mocked: each function is a
 process. Cases that differ by language share a table. Language-specific tests are in that language's folder.
+
+Timeouts and retries are tested on a virtual clock instead, in test_timeouts.py. Each kind also has one test
+in real time.
 """
 
 import concurrent.futures
@@ -10,6 +13,7 @@ import contextlib
 import functools
 import os
 import shutil
+import socket
 import subprocess
 import threading
 from pathlib import Path
@@ -150,6 +154,17 @@ def shared(runtimes, tmp_path_factory):
 
     with Functions(runtimes, tmp_path_factory) as started:
         yield run
+
+
+@pytest.fixture
+def silent_port():
+    """A port that does not respond to connection attempts, as if a network policy dropped them."""
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+        for client in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than its backlog
+            client.setblocking(False)
+            client.connect_ex(server.getsockname())
+        yield server.getsockname()[1]
 
 
 @pytest.fixture(params=LANGUAGES)

@@ -13,21 +13,17 @@ from service.record_endpoint import INTERVAL_HEADER, POD_HEADER
 
 
 class RecordServer(ThreadingHTTPServer):
-    """Accepts batches while `status` is 204. It responds only while `responds` is set."""
+    """Accepts batches and events. It refuses connections until `listen`."""
 
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
+        super().__init__(("127.0.0.1", 0), _Handler, bind_and_activate=False)
+        self.server_bind()
+        self._thread = threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True)
         self.variables = {
             invocation_records.VARIABLE: f"http://127.0.0.1:{self.server_port}{invocation_records.PATH}"
         }
-        self.status, self.interval, self.closes_connections = 204, 0, False
-        self.responds = threading.Event()
-        self.responds.set()
-        self.requests: list[Batch] = []
-        self.statuses: list[int] = []
-        """The status of each response to a batch."""
+        self.interval, self.closes_connections = 0, False
         self.batches: list[Batch] = []
-        """The accepted requests."""
         self.clients: set[tuple[int, str]] = set()
         """The port and the stated pod of each connection."""
         self.events: list[dict[str, Any]] = []
@@ -35,13 +31,20 @@ class RecordServer(ThreadingHTTPServer):
         self.rejections: list[tuple[int, dict[str, str]]] = []
         """The status and headers of the responses to the next attempts."""
 
+    def listen(self) -> None:
+        """Start to serve."""
+        self.server_activate()
+        self._thread.start()
+
+    def server_close(self) -> None:
+        if self._thread.is_alive():
+            self.shutdown()
+            self._thread.join()
+        super().server_close()
+
     def records(self, kind: str) -> list[Any]:
         """Return the accepted records of a kind: failed, samples or succeeded."""
         return [json.loads(line) for batch in self.batches for line in getattr(batch, kind)]
-
-    def total(self, name: str) -> int:
-        """Return the sum of a count in the accepted batches."""
-        return sum(getattr(batch, name) for batch in self.batches)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore clients that are killed during a request."""
@@ -49,6 +52,7 @@ class RecordServer(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # otherwise each body is sent 40 ms after its headers
     server: RecordServer
 
     def do_POST(self) -> None:
@@ -58,16 +62,10 @@ class _Handler(BaseHTTPRequestHandler):
             return
         assert self.path == invocation_records.PATH
         assert len(body) <= MAX_BYTES
-        server.requests.append(batch := parse_batch(body))
         server.clients.add((self.client_address[1], self.headers[POD_HEADER]))
-        server.responds.wait()
-        if (status := server.status) == 204:
-            server.batches.append(batch)
-        server.statuses.append(status)
-        self.send_response(status)
-        self.send_header(
-            *((INTERVAL_HEADER, str(server.interval)) if status == 204 else ("content-length", "0"))
-        )
+        server.batches.append(parse_batch(body))
+        self.send_response(204)
+        self.send_header(INTERVAL_HEADER, str(server.interval))
         self.end_headers()
         self.close_connection = server.closes_connections
 
@@ -87,14 +85,9 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def record_server() -> Iterator[RecordServer]:
+def record_server(*, is_listening: bool = True) -> Iterator[RecordServer]:
     """Serve on a free loopback port."""
     with RecordServer() as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
-        thread.start()
-        try:
-            yield server
-        finally:
-            server.responds.set()
-            server.shutdown()
-            thread.join()
+        if is_listening:
+            server.listen()
+        yield server

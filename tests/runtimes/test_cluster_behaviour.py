@@ -1,17 +1,15 @@
-"""What a wrapper needs in a real pod: the client's address, IPv6, and time to drain."""
+"""What a wrapper needs in a real pod: the client's address, IPv6, and bounded log lines."""
 
 import base64
 import contextlib
 import json
 import socket
-import time
 from http.client import HTTPConnection
 
 import pytest
 
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
-from tests.runtimes.test_invoker import holding, release
 
 WEB = {"HANDLER": "web:parser.handler"}
 GATEWAY = "X-Envoy-External-Address"
@@ -103,19 +101,6 @@ def test_failure_stack_is_bounded_with_frames(functions, language, file, code):
     function.send({})
     stack = function.wait_for_record(message="the event was not handled")["stack"]
     assert (len(stack) < 16 * 1024, file in stack) == (True, True)
-
-
-@pytest.mark.long
-@side_by_side()
-def test_invocation_keeps_full_timeout_after_sigterm(run):
-    function = run(TIMEOUT_SECONDS="300")
-    with contextlib.closing(function.begin(holding(function))) as connection:
-        function.wait_for_line("holding")
-        function.process.terminate()
-        time.sleep(31)  # longer than the shortest drain time
-        release(function)
-        assert connection.getresponse().status == 200
-    assert function.exit_status() == 0
 
 
 @side_by_side()

@@ -25,6 +25,7 @@ from tests.runtimes.conftest import deliver, npm, only, side_by_side
 from tests.runtimes.parity_cases import CALL, START
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 from tests.servers import serve_in_thread
+from tests.waiting import eventually
 
 BOTH = ["python", "nodejs"]
 ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
@@ -229,7 +230,9 @@ def test_replay_check_with_requests_in_flight_keeps_instance(run):
 
 @only("nodejs")
 def test_stuck_replay_check_keeps_instance(run):
-    code = "if (!require('node:worker_threads').isMainThread) for (;;);\nexports.handler = async () => 1;"
+    code = """const never = new Int32Array(new SharedArrayBuffer(4));
+    if (!require('node:worker_threads').isMainThread) for (;;) Atomics.wait(never, 0, 0, 50);
+    exports.handler = async () => 1;"""
     function = run({"parser.js": code}, DURABLE="replays", TIMEOUT_SECONDS="1")
     assert function.send({"DurableExecutionChecks": []}).status == 504
     time.sleep(1)  # twice the grace period, after which a stuck handler ends the instance
@@ -258,7 +261,5 @@ def test_invocation_survives_replica_and_instance_shutdown(run):
         time.sleep(6.5)
         running.kill("replica-0", signal.SIGKILL)
         running.function.terminate()
-        end = time.monotonic() + 40
-        while running.describe("r1")["Status"] == "RUNNING" and time.monotonic() < end:
-            time.sleep(0.5)
+        eventually(lambda: running.describe("r1")["Status"], until=lambda status: status != "RUNNING")
         assert (running.describe("r1")["Result"], running.function.lines.count("it ran")) == ('"done"', 1)

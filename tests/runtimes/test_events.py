@@ -10,7 +10,7 @@ import pytest
 
 from automation.calls import messages
 from automation.events.parser import parse
-from tests.runtimes.conftest import deliver, only, side_by_side
+from tests.runtimes.conftest import deliver, only
 from tests.runtimes.process import EVENT, JSON, SPAN, TRACE, TRACEPARENT
 
 ATTRIBUTES = {"id": "e-1", "type": "t.parser.start", "source": "network.notifi.acme"}
@@ -112,31 +112,6 @@ def test_handler_gets_metadata_trace_and_deadline(actions):
     assert 50 < invoke(actions, {"do": "facts"}, deadlineAt=after(3600)).result["remaining"] <= 60
     in_other_types = ECHO | {"payload": 2, "metadata": {"deadlineAt": after(-1)}}
     assert actions.send(in_other_types).result == {"data": 1}
-
-
-@side_by_side()
-def test_deadline_skips_or_times_out_invocation(run):
-    late = invoke(function := run(), {"do": "log", "n": 1}, deadlineAt=after(-1))
-    assert (late.failure, late.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", False), TIMEOUT)
-    assert "deadlineAt" in late.message
-    first = invoke(function, {"do": "late", "seconds": 0.3})  # meanwhile the deadline watcher goes idle
-    assert first.data["metrics"]["coldStart"], "nothing was called before"
-    assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(3)).status == 504
-    assert function.exit_status() == 1
-    assert "printed" not in function.lines
-
-
-@side_by_side()
-def test_cancellable_handler_timeout_keeps_instance(run):
-    by_time = (function := run("later", TIMEOUT_SECONDS="4")).send({"seconds": 3600})
-    by_deadline = invoke(function, {"seconds": 3600}, deadlineAt=after(3))
-    for reply in (by_time, by_deadline):
-        assert (reply.failure, reply.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", True), TIMEOUT)
-    assert by_time.message == "the handler did not return within 4 s (spec.timeoutSeconds)"
-    assert "deadlineAt" in by_deadline.message
-    function.wait_for_line("stopped", 2)
-    assert function.send({"seconds": 0}).result == {"waited": 0}
-    assert function.request("GET", "/readyz").status == 200
 
 
 def test_invocation_via_broker_arrives_unchanged(actions):

@@ -295,8 +295,9 @@ def test_response_body_is_subject_to_timeout(do):
 THROTTLED = """
 const { prototype } = require('node:http').ServerResponse;
 const { end } = prototype;
+const never = new Int32Array(new SharedArrayBuffer(4));
 prototype.end = function (...given) {
-  for (const until = Date.now() + 1500; Date.now() < until; );
+  for (const until = Date.now() + 1500; Date.now() < until; ) Atomics.wait(never, 0, 0, 50);
   return end.apply(this, given);
 };
 exports.handler = () => new Promise(() => {});

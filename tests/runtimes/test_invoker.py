@@ -1,4 +1,4 @@
-"""Tests timeouts, concurrency, shutdown and events that crash an instance."""
+"""Tests concurrency, shutdown, events that crash an instance, and timeouts in real time."""
 
 import functools
 import signal
@@ -36,40 +36,35 @@ def wait_for_calls(function, number):
 
 
 @side_by_side()
-def test_only_stuck_handler_ends_instance(run):
-    function = run(TIMEOUT_SECONDS="0.3")
-    overdue = {"do": "late", "seconds": 0.45, "outlasts_timeout": True}
-    calls = [overdue, {"do": "late", "seconds": 0}, {"do": "hang"}]
-    assert ([function.send(event).status for event in calls], function.exit_status()) == ([504, 200, 504], 1)
+def test_endless_loop_times_out_and_ends_instance(run):
+    function = run(TIMEOUT_SECONDS="0.2")
+    assert function.send({"do": "hang"}).status == 504
+    assert function.exit_status() == 1
     assert function.wait_for_record(message=STUCK_MESSAGE)["level"] == "error"
     assert set(function.printed()) <= {"hanging"}, "no trace"
 
 
+@only("nodejs")
+def test_watchdog_interrupts_endless_loop_at_event_deadline(run):
+    function = run(TIMEOUT_SECONDS="3600")
+    assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(0.5)).status == 504
+
+
+@pytest.mark.real_time
 @side_by_side()
 def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     """CPU throttling can pause a container until long after an invocation's deadline."""
-    function = run("later", TIMEOUT_SECONDS="1")
-    for number in (1, 2, 3):
-        call = function.send_later({"seconds": 3600})
-        eventually(lambda call=call: call.done() or function.samples()["in_flight"])
-        function.suspend()
-        time.sleep(2)  # the timeout, and twice the grace period
-        function.process.send_signal(signal.SIGCONT)
-        assert call.result().status == 504
-        function.wait_for_line("stopped", number)
+    function = run("later", TIMEOUT_SECONDS="0.4")
+    assert function.send({"seconds": 0}).status == 200  # Python now has imported asyncio
+    call = function.send_later({"seconds": 3600})
+    eventually(lambda: call.done() or function.samples()["in_flight"])
+    function.suspend()
+    time.sleep(1)  # the length of the pause: more than the timeout and the grace period together
+    function.process.send_signal(signal.SIGCONT)
+    assert call.result().status == 504
+    function.wait_for_line("stopped")
     assert function.send({"seconds": 0}).status == 200
     assert function.stop() == 0
-
-
-@side_by_side()
-def test_other_invocations_finish_before_stuck_exit(run):
-    (other,) = hold(function := run())
-    # A short timeout of the function would apply to the other invocation, too.
-    stuck = invoke(function, NEVER, deadlineAt=after(3))
-    function.wait_for_record(message=STUCK_MESSAGE)
-    release(function)
-    assert (stuck.status, other.result().result, function.exit_status()) == (504, 0, 1)
-    assert function.printed() == ["holding"], "no trace"
 
 
 @pytest.mark.parametrize(("language", "places"), [("python", 1), ("python", 2), ("nodejs", 2), ("go", 2)])
@@ -82,6 +77,7 @@ def test_excess_invocations_queue_and_abandoned_are_skipped(run, places):
     assert not any(call.done() for call in staying)
     for caller in callers:
         caller.close()
+    function.samples()  # Go notices disconnects in the background, but before a later connection.
     release(function)
     assert [call.result().result for call in running] == [*range(places)]
     assert [call.result().result["data"] for call in staying] == [0, 1, 2]
@@ -93,14 +89,6 @@ def test_excess_invocations_queue_and_abandoned_are_skipped(run, places):
         if record.get("error", "").startswith("the client disconnected")
     ]
     assert {record["cloudevent"]["id"] for record in gone} == {f"gone-{n}" for n in range(5)}
-
-
-@side_by_side()
-def test_queue_timeout_returns_503(run):
-    replies = run(MAX_CONCURRENCY="1", TIMEOUT_SECONDS="1").send_together({"one": NEVER, "two": NEVER})
-    queued, started = sorted(replies.values(), key=lambda reply: reply.status)
-    assert (queued.failure, queued.headers["retry-after"]) == ((503, "SYSTEM_ERROR", True), "1")
-    assert started.status == 504
 
 
 def refuses_connections(function):

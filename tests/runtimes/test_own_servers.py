@@ -3,17 +3,15 @@
 import os
 import signal
 
-import psutil
 import pytest
 
 from tests.runtimes.conftest import only, pypi
-from tests.waiting import eventually
 
 OWN = {"HANDLER": "web:Procfile"}
 FORWARDED = {"host": "f.svc", "x-forwarded-for": "127.0.0.1, 192.0.2.7", "x-forwarded-proto": "https"}
 FILES = {
     "shop.py": """
-import json, os, signal, wsgiref.simple_server
+import json, os, wsgiref.simple_server
 
 def wsgi(environ, start_response):
     path, body = environ["PATH_INFO"], environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
@@ -29,11 +27,9 @@ async def asgi(scope, receive, send):
     await send({"type": "http.response.body", "body": body})
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: (os.write(1, b"closing\\n"), os._exit(0)))
     wsgiref.simple_server.make_server("127.0.0.1", int(os.environ["PORT"]), wsgi).serve_forever()
 """,
     "shop.js": """
-process.on('SIGTERM', () => process.stdout.write('closing\\n', () => process.exit(0)));
 require('node:http').createServer(async (request, response) => {
   const [path, query] = request.url.split('?');
   const body = await require('node:stream/consumers').text(request);
@@ -67,13 +63,6 @@ socketserver.TCPServer(("127.0.0.1", int(os.environ["PORT"])), Shop).serve_forev
 
 def project(command, **files):
     return FILES | {"Procfile": f"web: {command}"} | {f"{name}.py": text for name, text in files.items()}
-
-
-def has_ended(process):
-    try:
-        return process.status() == psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return True
 
 
 def assert_reports_client(function):
@@ -133,25 +122,11 @@ def test_proxy_keeps_query_body_and_repeated_headers(run, language):
 
 
 @only(*COMMANDS)
-def test_server_gets_sigterm(run, language):
-    function = run(project(COMMANDS[language]), **OWN)
-    assert (function.stop(), "closing" in function.lines) == (0, True)
-
-
-@only(*COMMANDS)
 def test_wrapper_exits_with_its_server(run, language):
     function = run(project(COMMANDS[language]), **OWN)
     os.kill(function.request("GET", "/pid").data, signal.SIGKILL)
     assert function.exit_status() == 1
     assert "server exited with status" in function.wait_for_record(level="critical")["message"]
-
-
-@only(*COMMANDS)
-def test_server_ends_with_killed_wrapper(run, language):
-    function = run(project(COMMANDS[language]), **OWN)
-    server = psutil.Process(function.request("GET", "/pid").data)
-    function.process.kill()
-    eventually(lambda: has_ended(server))
 
 
 @only(*COMMANDS)

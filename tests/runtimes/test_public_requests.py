@@ -9,7 +9,6 @@ import time
 import pytest
 
 from components.manifests.function import OWN_PATHS
-from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS
 from tests.waiting import eventually
 
@@ -112,7 +111,7 @@ def read_status(peer):
 
 def test_rejects_before_body_and_closes_connection(common):
     function = common("web", **WEB, **PUBLIC, **GUARDS)
-    for method, headers, length, expected in [
+    cases = [
         ("POST", {}, 1_000_000, 401),
         ("POST", {}, None, 401),
         ("HEAD", {}, 10, 401),
@@ -122,9 +121,14 @@ def test_rejects_before_body_and_closes_connection(common):
         ("POST", signed() | {"webhook-signature": "v1,short"}, 10, 401),
         ("POST", BEARER | EVENT, 10, 403),
         ("POST", BEARER | {"host": "other.example.com", "expect": "100-continue"}, 10, 403),
-    ]:
-        with send_head(function, OUTSIDE | headers, length, method) as peer, peer.makefile("rb") as stream:
-            assert stream.read().startswith(b"HTTP/1.1 %d" % expected), (method, headers)
+    ]
+    with contextlib.ExitStack() as stack:  # all at once, because Node.js closes each after an idle second
+        peers = [
+            stack.enter_context(send_head(function, OUTSIDE | headers, length, method))
+            for method, headers, length, _ in cases
+        ]
+        responses = [stack.enter_context(peer.makefile("rb")).read() for peer in peers]
+    assert [int(response.split()[1]) for response in responses] == [expected for *_, expected in cases]
 
 
 def test_authenticated_caller_gets_100_continue(common):
@@ -148,18 +152,6 @@ def test_connection_is_reused_after_clean_rejection(common):
             response = connection.getresponse()
             response.read()
             assert (response.status, response.will_close) == (expected, False)
-
-
-@side_by_side()
-def test_unverified_body_takes_no_slot_and_times_out(run):
-    function = run("web", **WEB, **PUBLIC, **GUARDS, MAX_CONCURRENCY="1")
-    with send_head(function, OUTSIDE | signed(), 1000) as peer:
-        assert status(function, OUTSIDE | BEARER) == 200
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while not select.select([peer], [], [], 0.5)[0]:
-            assert time.monotonic() < deadline
-            peer.sendall(b"x")
-        assert read_status(peer) == 408
 
 
 def test_unverified_bodies_share_memory_limit(run):

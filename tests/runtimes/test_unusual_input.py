@@ -6,9 +6,7 @@ The inputs are so large that quadratic time would exceed the timeout of a reques
 import json
 
 import psutil
-import pytest
 
-from tests.runtimes import process
 from tests.runtimes.conftest import only
 from tests.runtimes.process import EVENT, JSON
 
@@ -22,12 +20,6 @@ MANY_CAUSES = {
         "throw new AggregateError(Array.from({ length: 4 * n }, (_, i) => new Error(`row ${i};`))); };"
     },
 }
-
-
-@pytest.fixture(autouse=True)
-def long_patience(monkeypatch):
-    """Even linear time is seconds of CPU for these inputs, and a busy machine multiplies that."""
-    monkeypatch.setattr(process, "PATIENCE_SECONDS", 90)
 
 
 def test_lone_surrogate_keeps_log_lines_valid(run):

@@ -10,7 +10,8 @@ import pytest
 from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
 from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.conftest import only, side_by_side
-from tests.runtimes.process import JSON, PATIENCE_SECONDS
+from tests.runtimes.process import JSON
+from tests.waiting import eventually
 
 INTERFACES = {
     "wsgi": ("python", "app"),
@@ -66,21 +67,31 @@ def test_serves_application_over_one_connection(web):
     assert (headers["location"], headers.get_all("set-cookie")) == ("/there", ["a=1", "b=2"])
 
 
-@side_by_side(["app"], ["other"])
-def test_requests_are_counted_and_logged(run, name):
-    web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="1.5")
+def count_invocations(function):
+    metrics = function.final_samples(f"{OWN_PATHS}/metrics")
+    return [metrics[f"invocations_total status={status}"] for status in ("success", "error")]
+
+
+def test_requests_are_counted_and_logged(web):
+    successes, errors = count_invocations(web)
     raised = [web.request("GET", target) for target in ("/status?404", "/status?502", "/raise")][-1]
-    with pytest.raises(http.client.IncompleteRead):
-        web.request("GET", "/endless")
     lines = [logged(web, *request) for request in (("/status", 404), ("/status", 502), ("/raise", 500))]
     expected_error = f"RUNTIME_ERROR; for details, search the function's log for {lines[2]['correlation_id']}"
     assert [line["level"] for line in lines] == ["info", "error", "error"]
     assert "a secret" in lines[2]["error"]
     assert raised.data == {"error": expected_error}
-    assert logged(web, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
-    metrics = web.final_samples(f"{OWN_PATHS}/metrics")
-    assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (1, 3)
-    assert web.stop() == 0
+    assert count_invocations(web) == [successes + 1, errors + 2]
+
+
+@pytest.mark.real_time
+@side_by_side(["web", "parser.app"], ["web", "parser.other"], ["own_server", OWN_SERVER])
+def test_timeout_ends_stream_and_keeps_instance(run, code, handler):
+    function = run(code, HANDLER=WEB + handler, TIMEOUT_SECONDS="1")
+    with pytest.raises(http.client.IncompleteRead):
+        function.request("GET", "/endless")
+    assert logged(function, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
+    assert count_invocations(function) == [0, 1]
+    assert function.stop() == 0
 
 
 def test_streams_end_on_disconnect_or_error(web):
@@ -134,8 +145,7 @@ def test_custom_server_gets_requests_and_events(run):
     assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
     assert function.request("GET", "/fail").status == 502
     assert logged(function, "/fail", 502)["level"] == "error"
-    metrics = function.final_samples(f"{OWN_PATHS}/metrics")
-    assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (2, 1)
+    assert count_invocations(function) == [2, 1]
     with contextlib.suppress(OSError):
         function.request("GET", "/exit")
     assert function.exit_status() == 1
@@ -143,32 +153,29 @@ def test_custom_server_gets_requests_and_events(run):
 
 
 @side_by_side()
-def test_custom_server_stream_ends_on_disconnect(run):
+def test_custom_server_stream_ends_on_disconnect_and_server_cleans_up(run):
     function = run("own_server", **CUSTOM_SERVER)
     with function.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
     assert logged(function, "/endless", 200)["level"] == "info"
     assert function.stop() == 0
-
-
-@side_by_side()
-def test_custom_server_stream_timeout_and_shutdown(run):
-    function = run("own_server", **CUSTOM_SERVER, TIMEOUT_SECONDS="1")
-    with pytest.raises(http.client.IncompleteRead):
-        function.request("GET", "/endless")
-    assert function.stop() == 0
     assert "the server has cleaned up" in function.lines
+
+
+def has_ended(process):
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
 
 
 @side_by_side()
 def test_custom_server_dies_with_killed_function(run):
     function = run("own_server", **CUSTOM_SERVER)
-    server = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))
+    server = psutil.Process(int(eventually(function.printed)[0].removeprefix("pid ")))
     function.process.kill()
-    function.exit_status()  # the end of the output, which the server shares
-    with contextlib.suppress(psutil.NoSuchProcess):
-        assert server.status() == psutil.STATUS_ZOMBIE or not psutil.wait_procs([server], PATIENCE_SECONDS)[1]
+    eventually(lambda: has_ended(server))
 
 
 @only(*BOTH)

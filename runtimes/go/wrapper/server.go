@@ -124,7 +124,7 @@ func rejectAndClose(writer http.ResponseWriter, resp *response) {
 		return
 	}
 	defer connection.Close()
-	_ = connection.(*net.TCPConn).CloseWrite()
+	_ = connection.(interface{ CloseWrite() error }).CloseWrite()
 	rest := make([]byte, 32<<10)
 	for start := time.Now(); err == nil && time.Since(start) < lingerTimeout; {
 		_ = connection.SetReadDeadline(time.Now().Add(lingerIdle))

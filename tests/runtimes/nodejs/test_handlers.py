@@ -1,8 +1,11 @@
 """Tests Node.js-specific behavior: the shared event loop and signal listeners."""
 
 import contextlib
+import subprocess
+from pathlib import Path
 
 from tests.runtimes.conftest import side_by_side
+from tests.runtimes.process import environment
 
 BUSY = """
 exports.handler = ({ id, busy, until, idle }) => {
@@ -20,7 +23,7 @@ exports.later = async (event) => exports.handler(event);
 def test_skips_invocation_abandoned_while_loop_blocked(run, name):
     function = run({"parser.js": BUSY}, HANDLER=f"parser.{name}")
     released = function.tmp / "released"
-    first = function.send_later({"id": "first", "busy": 1000, "until": str(released)})
+    first = function.send_later({"id": "first", "busy": 150, "until": str(released)})
     function.wait_for_line("begun first")
     for number in range(5):
         function.begin({"id": f"gone-{number}", "busy": 200}).close()
@@ -29,6 +32,12 @@ def test_skips_invocation_abandoned_while_loop_blocked(run, name):
         assert (last.getresponse().status, first.result().status) == (200, 200)
     assert function.stop() == 0
     assert [line for line in function.lines if line.startswith("begun")] == ["begun first", "begun last"]
+
+
+def test_watchdog_thread_on_mock_timers(functions):
+    command = [functions.runtime("nodejs").command[0], Path(__file__).with_name("watchdog.test.js")]
+    done = subprocess.run(command, env=environment(), capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 STARVING = """

@@ -188,6 +188,7 @@ def test_signals_work_from_any_thread(run):
     assert function.exit_status() == 0
 
 
+@pytest.mark.real_time
 def test_handler_finishing_at_timeout_gets_response(run):
     """The handler's end and the time limit race for the connection."""
     function = run("import time\ndef handler(seconds): time.sleep(seconds)", TIMEOUT_SECONDS="0.2")
@@ -205,6 +206,7 @@ def handler(event):
 """
 
 
+@pytest.mark.real_time
 def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     """A throttled container notices a timeout late. The handler still gets its grace period."""
     function = run(PAUSES, TIMEOUT_SECONDS="0.2")

@@ -5,7 +5,6 @@ parity_cases.py has the requests that all languages reject.
 
 import contextlib
 import functools
-import select
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
@@ -17,7 +16,6 @@ from runtimes.python.wrapper.http11 import BadRequest, RequestReader, Response, 
 from runtimes.python.wrapper.server import Limits, Server
 from tests.runtimes.parity_cases import chunked
 from tests.runtimes.process import PATIENCE_SECONDS
-from tests.waiting import eventually
 
 HEAD, GET = b"POST / HTTP/1.1\r\nHost: f\r\n", b"GET / HTTP/1.1\r\nHost: f\r\n\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
@@ -128,18 +126,12 @@ def serving(**limits):
     ],
 )
 def test_closes_idle_slow_and_invalid_connections(sent, begins, told):
+    """The kernel measures these timeouts, so they are shortened. test_timeouts.py simulates the defaults."""
     with serving(idle_seconds=20 if sent else 0.1, head_seconds=0.1, body_seconds=0.1) as send:
         response = b"".join(iter(functools.partial(send(sent).recv, 1000), b""))
     assert response[:12] == begins
     assert told in response
     assert b"200 OK" not in response
-
-
-def test_trickling_does_not_extend_timeout():
-    with serving(head_seconds=0.3) as send:
-        peer = send(b"G")
-        eventually(lambda: bool(select.select([peer], [], [], 0)[0] or peer.sendall(b"G")))
-        assert peer.recv(1000).startswith(b"HTTP/1.1 408")
 
 
 def test_connection_limit_returns_503():

@@ -13,14 +13,12 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"time"
 )
 
 // Event says what to fail of, and where.
 type Event struct {
 	Do, Refused, Server string
 	Silent              int
-	Seconds             float64
 }
 
 // Handler fails.
@@ -61,8 +59,7 @@ func Handler(ctx context.Context, event Event) error {
 		_, err := os.ReadFile("/tmp/" + strings.Repeat("x", 300))
 		return err
 	case "silent":
-		dialer := net.Dialer{Timeout: time.Duration(event.Seconds * float64(time.Second))}
-		_, err := dialer.DialContext(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", event.Silent))
+		_, err := new(net.Dialer).DialContext(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", event.Silent))
 		return err
 	}
 	return nil

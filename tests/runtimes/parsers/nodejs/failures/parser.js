@@ -1,6 +1,7 @@
 'use strict';
 // Fails as the event asks for: the Node.js third of the conformance suite's parser.
 
+const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
 const zlib = require('node:zlib');
@@ -30,12 +31,7 @@ const failures = {
   no_url: () => get('prices'),
   folder: () => fs.readFileSync('/tmp', 'utf8'),
   long_name: () => fs.readFileSync(`/tmp/${'x'.repeat(300)}`, 'utf8'),
-  silent: ({ silent, seconds = 0 }) =>
-    new Promise((resolve, reject) => {
-      const socket = net.connect({ host: '127.0.0.1', port: silent, timeout: seconds * 1000 }, resolve);
-      socket.on('error', reject);
-      socket.on('timeout', () => socket.destroy(Object.assign(new Error('connect timed out'), { code: 'ETIMEDOUT' })));
-    }),
+  silent: ({ silent }) => once(net.connect(silent, '127.0.0.1'), 'connect'),
 };
 
 exports.handler = (event) => failures[event.do](event);

@@ -1,13 +1,11 @@
 """Does what the event asks for: the Python third of the conformance suite's parser."""
 
 import errno
-import logging
 import os
 import pathlib
 import signal
 import sqlite3
 import sys
-import threading
 import time
 
 
@@ -42,16 +40,6 @@ def hold(event, context):
     return event.get("value", "finished")
 
 
-def late(event, context):
-    """Sleep. With `outlasts_timeout`, also wait for the wrapper's timeout, which a stall can delay."""
-    timed_out = threading.Event()
-    if event.get("outlasts_timeout"):
-        logging.getLogger("wrapper").addFilter(lambda _: timed_out.set() or True)
-    time.sleep(event["seconds"])
-    if event.get("outlasts_timeout"):
-        timed_out.wait()
-
-
 def hang(event, context):
     print("hanging", flush=True)
     while True:
@@ -80,7 +68,7 @@ ACTIONS = {
     "repeat": lambda event, _: event["text"] * event["times"],
     "log": log,
     "hold": hold,
-    "late": late,
+    "late": lambda event, _: time.sleep(event["seconds"]),
     "hang": hang,
     "die": lambda *_: os.kill(os.getpid(), signal.SIGKILL),
 }

@@ -47,7 +47,7 @@ FAILURES = {
     "no_url": lambda _: get("prices"),
     "folder": lambda _: Path("/tmp").read_text(),
     "long_name": lambda _: Path("/tmp", "x" * 300).read_text(),
-    "silent": lambda event: socket.create_connection(("127.0.0.1", event["silent"]), event.get("seconds")),
+    "silent": lambda event: socket.create_connection(("127.0.0.1", event["silent"])),
 }
 
 
