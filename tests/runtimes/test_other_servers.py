@@ -38,8 +38,7 @@ async def app(scope, receive, send):
 SLOW_STREAMS = """
 import asyncio, os, time
 
-def first_chunk(path):
-    assert path != "/fail"
+def first_chunk(_):
     while not os.path.exists(os.environ["TMPDIR"] + "/released"):
         time.sleep(0.01)
     return b"first"
@@ -51,7 +50,7 @@ async def asgi(scope, receive, send):
 
 def wsgi(environ, start_response):
     start_response("200 OK", [])
-    return map(first_chunk, [environ["PATH_INFO"]])
+    return map(first_chunk, [environ])
 
 def generator(environ, start_response):
     yield from wsgi(environ, start_response)
@@ -82,7 +81,8 @@ def test_head_of_stream_precedes_first_chunk(functions, name):
         response = connection.getresponse()
         (function.tmp / "released").touch()
         assert (response.status, response.read()) == (200, b"first")
-    assert function.request("GET", "/fail").status == 500
+    if name == "asgi":  # WSGI would have to fail before a real deadline; see python/test_wsgi.py
+        assert function.request("GET", "/fail").status == 500
 
 
 def test_list_in_result_headers_repeats_the_header(common):
