@@ -49,14 +49,14 @@ def test_client_address_uses_only_trusted_headers(run, header, expected):
         assert source_ip(connection, {GATEWAY: "2001:db8::7"}) == "127.0.0.1", "a direct request has its peer"
 
 
-def start_application(functions, interface):
+def start_application(shared, interface):
     language, file = ("nodejs", "parser.js") if interface == "node" else ("python", "parser.py")
-    return functions.run(language, {file: APPLICATIONS[interface]}, HANDLER="web:parser.app")
+    return shared(language, {file: APPLICATIONS[interface]}, HANDLER="web:parser.app")
 
 
 @pytest.mark.parametrize("interface", APPLICATIONS)
-def test_frameworks_get_the_same_client_address(functions, interface):
-    function = start_application(functions, interface)
+def test_frameworks_get_the_same_client_address(shared, interface):
+    function = start_application(shared, interface)
     assert function.request("GET", "/", headers=FORWARDED).body == b"10.0.0.4"
     assert function.send({}).result in ("0.0.0.0", base64.b64encode(b"0.0.0.0").decode())
 
@@ -70,13 +70,20 @@ def send_twice(function, name, *values):
         return connection.getresponse().read()
 
 
-def test_asgi_gets_repeated_headers_separately(functions):
-    assert send_twice(start_application(functions, "asgi"), "X-Twice", "a, b", "c") == b"a, b|c"
+def test_asgi_gets_repeated_headers_separately(shared):
+    assert send_twice(start_application(shared, "asgi"), "X-Twice", "a, b", "c") == b"a, b|c"
 
 
-@side_by_side()
-def test_two_cookie_headers_are_two_cookies(run):
-    assert json.loads(send_twice(run("url", **WEB), "Cookie", "a=1", "b=2"))["cookies"] == ["a=1", "b=2"]
+@pytest.fixture
+def public(common):
+    """A function URL behind a gateway that reports the client's address."""
+    return common(
+        "url", **WEB, FUNCTION_PUBLIC_URL="https://f.example.com", FUNCTION_CLIENT_ADDRESS_HEADER=GATEWAY
+    )
+
+
+def test_two_cookie_headers_are_two_cookies(public):
+    assert json.loads(send_twice(public, "Cookie", "a=1", "b=2"))["cookies"] == ["a=1", "b=2"]
 
 
 @pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this machine has no IPv6")
@@ -103,13 +110,10 @@ def test_failure_stack_is_bounded_with_frames(functions, language, file, code):
     assert (len(stack) < 16 * 1024, file in stack) == (True, True)
 
 
-@side_by_side()
-def test_client_cannot_forge_forwarding_headers(run):
-    public = {"FUNCTION_PUBLIC_URL": "https://f.example.com", "FUNCTION_CLIENT_ADDRESS_HEADER": GATEWAY}
-    function = run("url", **WEB, **public)
+def test_client_cannot_forge_forwarding_headers(public):
     forged = FORWARDED | {"host": "f.example.com", "x-forwarded-proto": "http", "x-real-ip": "127.0.0.1"}
-    headers = function.request("GET", "/", None, forged | {GATEWAY: "192.0.2.7"}).data["headers"]
+    headers = public.request("GET", "/", None, forged | {GATEWAY: "192.0.2.7"}).data["headers"]
     seen = [headers.get(name) for name in ("x-forwarded-for", "x-forwarded-proto", "x-real-ip")]
     assert seen == ["192.0.2.7", "https", None]
-    with function.http() as connection:
+    with public.http() as connection:
         assert source_ip(connection, forged | {"x-forwarded-for": "127.0.0.1"}) == "0.0.0.0"

@@ -72,8 +72,8 @@ def assert_reports_client(function):
 
 
 @only(*COMMANDS)
-def test_server_sees_address_and_scheme_of_client(run, language):
-    assert_reports_client(run(project(COMMANDS[language]), **OWN))
+def test_server_sees_address_and_scheme_of_client(common, language):
+    assert_reports_client(common(project(COMMANDS[language]), **OWN))
 
 
 @pytest.mark.long
@@ -113,8 +113,8 @@ def test_project_keeps_its_python_path_and_sitecustomize(functions):
 
 
 @only(*COMMANDS)
-def test_proxy_keeps_query_body_and_repeated_headers(run, language):
-    with run(project(COMMANDS[language]), **OWN).http() as connection:
+def test_proxy_keeps_query_body_and_repeated_headers(common, language):
+    with common(project(COMMANDS[language]), **OWN).http() as connection:
         connection.request("PUT", "/echo?a=%2F", iter([b"one", b"two"]))
         response = connection.getresponse()
         assert response.headers.get_all("set-cookie") == ["a", "b"]

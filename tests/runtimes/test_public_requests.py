@@ -9,6 +9,7 @@ import time
 import pytest
 
 from components.manifests.function import OWN_PATHS
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS
 from tests.waiting import eventually
 
@@ -152,6 +153,12 @@ def test_connection_is_reused_after_clean_rejection(common):
             response = connection.getresponse()
             response.read()
             assert (response.status, response.will_close) == (expected, False)
+
+
+@side_by_side()
+def test_unverified_body_times_out_in_real_time(run):
+    with send_head(run("web", **WEB, **PUBLIC, **GUARDS), OUTSIDE | signed(), 1000) as peer:
+        assert read_status(peer) == 408
 
 
 def test_unverified_bodies_share_memory_limit(run):
