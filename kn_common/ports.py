@@ -4,6 +4,7 @@ A server that can report its port should bind port 0 instead.
 """
 
 import contextlib
+import random
 import socket
 import struct
 import sys
@@ -12,6 +13,8 @@ from typing import Final
 
 LOCALHOST: Final = "127.0.0.1"
 _IS_LINUX: Final = sys.platform == "linux"
+_UNASSIGNED_PORTS: Final = range(20_000, 30_000)
+"""Below Kubernetes' node ports, and below the range from which the kernel assigns ports."""
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
 """The SO_LINGER value that skips TIME_WAIT, which would block the next reservation of the port."""
 
@@ -31,12 +34,41 @@ def reserve_port(port: int = 0) -> Iterator[int]:
             # Several sockets can bind one port, but only one can connect from that port to itself.
             peer = (LOCALHOST, port)
         else:
-            # macOS rejects such a connection. There, two processes that ask for the same port both get it,
-            # unless a server already listens on it.
+            # macOS rejects such a connection, so a lock excludes others who ask for the same port.
+            if port:
+                sockets.enter_context(_lock(port))
             peer = sockets.enter_context(socket.create_server((LOCALHOST, 0))).getsockname()
         holder = sockets.enter_context(_bind(LOCALHOST, port))
         holder.connect(peer)
         yield holder.getsockname()[1]
+
+
+@contextlib.contextmanager
+def reserve_unbound_port() -> Iterator[int]:
+    """Yield a port for a user's server, which may bind all addresses and may not set SO_REUSEADDR.
+
+    Any socket on the port would make such a server fail. Instead, the port is one that the kernel never
+    assigns, and a lock keeps other local platforms from choosing it. Raises OSError if none is free.
+    """
+    for port in random.sample(_UNASSIGNED_PORTS, 200):
+        with contextlib.ExitStack() as lock:
+            try:
+                lock.enter_context(_lock(port))
+                with socket.socket() as probe:
+                    probe.bind(("", port))
+            except OSError:
+                continue
+            yield port
+            return
+    raise OSError(f"no free TCP port after trying 200 ports in {_UNASSIGNED_PORTS}")
+
+
+@contextlib.contextmanager
+def _lock(port: int) -> Iterator[None]:
+    """Bind the UDP port with this number. Unlike a lock file, that excludes the processes of all users."""
+    with socket.socket(type=socket.SOCK_DGRAM) as lock:
+        lock.bind((LOCALHOST, port))
+        yield
 
 
 @contextlib.contextmanager

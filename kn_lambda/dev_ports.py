@@ -15,7 +15,6 @@ class Ports:
 
     def __init__(self) -> None:
         self._reservations = contextlib.ExitStack()
-        self._taken: set[int] = set()  # Only Linux rejects a second reservation of a port.
         self._lock = threading.Lock()
 
     def take(self, preferred: int, *, is_required: bool = False) -> int:
@@ -23,11 +22,8 @@ class Ports:
         count = 1 if is_required or not preferred else _MAX_CANDIDATES
         with self._lock:
             for candidate in range(preferred, preferred + count):
-                if candidate not in self._taken:
-                    with contextlib.suppress(OSError, OverflowError):
-                        port = self._reservations.enter_context(reserve_port(candidate))
-                        self._taken.add(port)
-                        return port
+                with contextlib.suppress(OSError, OverflowError):
+                    return self._reservations.enter_context(reserve_port(candidate))
         raise CommandError(
             f"port {preferred} is not available: it is in use, or this user cannot listen on it",
             Exit.USAGE_ERROR,

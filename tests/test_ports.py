@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from kn_common import ports
-from kn_common.ports import LOCALHOST, reserve_port
+from kn_common.ports import LOCALHOST, reserve_port, reserve_unbound_port
 from tests.loopback import own_address
 
 only_linux = pytest.mark.skipif(sys.platform != "linux", reason="it depends on how Linux shares ports")
@@ -51,6 +51,21 @@ def test_rejects_port_of_a_running_server(system):
 def test_selected_port_is_held_on_all_addresses():
     with reserve_port() as port, socket.socket() as other, pytest.raises(OSError, match="in use"):
         other.bind(("127.0.0.2", port))
+
+
+def test_rejects_second_reservation_of_a_preferred_port(system):
+    with socket.socket() as keeper:  # Other programs must not get the port meanwhile.
+        keeper.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        keeper.bind(("", 0))
+        with reserve_port(port := keeper.getsockname()[1]), pytest.raises(OSError, match="ddress"):
+            reserve_port(port).__enter__()
+
+
+def test_unbound_port_is_not_chosen_twice(monkeypatch):
+    with reserve_unbound_port() as first:
+        monkeypatch.setattr(ports.random, "sample", lambda *_: [first])
+        with pytest.raises(OSError, match="no free TCP port"), reserve_unbound_port():
+            pass
 
 
 @only_linux

@@ -2,6 +2,7 @@
 
 import runpy
 import socket
+import socketserver
 
 import psutil
 import pytest
@@ -32,9 +33,17 @@ def test_detects_languages_and_explains_missing(tmp_path, monkeypatch):
 def test_pod_keeps_its_mapped_ports_until_it_is_released():
     addresses = Addresses()
     address = addresses.allocate([8080], wildcard_ports=[8080])
-    with socket.socket() as other, pytest.raises(OSError, match="in use"):
-        other.bind((address.ip, address.port(8080)))
+    with socket.socket(type=socket.SOCK_DGRAM) as lock, pytest.raises(OSError, match="in use"):
+        lock.bind(("127.0.0.1", address.port(8080)))
 
     addresses.release(address)
 
     assert address.port(8080) not in [found.laddr.port for found in psutil.Process().net_connections()]
+
+
+def test_server_without_reuseaddr_can_bind_its_mapped_port():
+    addresses = Addresses()
+    address = addresses.allocate([8080], wildcard_ports=[8080])
+    with socketserver.TCPServer(("", address.port(8080)), socketserver.BaseRequestHandler) as server:
+        assert server.server_address[1] == address.port(8080)
+    addresses.release(address)

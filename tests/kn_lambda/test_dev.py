@@ -267,7 +267,7 @@ def test_watcher_detects_only_relevant_changes(steps, here, clock):
         assert not watched.has_changed(), commands
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux rejects a second reservation of a port")
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux also locks a port that it has selected")
 def test_skips_port_that_another_process_will_use():
     with reserve_port() as port, contextlib.closing(Ports()) as ports:
         assert ports.take(port) > port

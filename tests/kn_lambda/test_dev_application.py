@@ -148,7 +148,6 @@ def test_runs_application_and_restarts_only_the_changed_function(start, cli):
     assert psutil.wait_procs(functions, timeout=60)[1] == []
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux rejects a second reservation of a port")
 def test_concurrent_commands_get_own_ports_and_keep_them_over_a_restart(tmp_path, home):
     def write_function(name, response):
         code = f"def handler(request): return {response!r}"

@@ -13,7 +13,7 @@ import socket
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from kn_common.ports import LOCALHOST, reserve_port
+from kn_common.ports import LOCALHOST, reserve_unbound_port
 from local.emulator.objects import Json
 
 PORTS_ANNOTATION = "node.local/ports"
@@ -73,7 +73,7 @@ class Addresses:
         else:
             ip, mapped = LOCALHOST, set(ports)
         reservations = contextlib.ExitStack()
-        host_ports = {port: reservations.enter_context(reserve_port()) for port in sorted(mapped)}
+        host_ports = {port: reservations.enter_context(reserve_unbound_port()) for port in sorted(mapped)}
         return PodAddress(ip, host_ports, reservations)
 
     def release(self, address: PodAddress) -> None:

@@ -5,7 +5,6 @@ import contextlib
 import os
 import signal
 import socket
-import sys
 from dataclasses import fields
 from urllib.parse import urlsplit
 
@@ -17,10 +16,7 @@ from local.api_tokens import tokens_file
 from local.emulator.ports import FIXED_PORTS, Ports
 from local.processes import SERVICE, Session
 
-pytestmark = [
-    pytest.mark.long,
-    pytest.mark.skipif(sys.platform != "linux", reason="only Linux rejects a second reservation of a port"),
-]
+pytestmark = pytest.mark.long
 
 
 def list_ports(addresses):
@@ -51,7 +47,7 @@ async def test_concurrent_platforms_get_own_ports_and_keep_them_over_a_restart(t
         port = urlsplit(first.addresses.service).port
         os.kill(first.pids[SERVICE], signal.SIGKILL)
         await first.ended(SERVICE)
-        with pytest.raises(OSError, match="Cannot assign"), reserve_port(port):
+        with pytest.raises(OSError, match="ddress"), reserve_port(port):
             pass
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection((LOCALHOST, port))
