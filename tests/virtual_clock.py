@@ -29,8 +29,9 @@ import pytest
 
 _TICK_SECONDS: Final = 1e-6
 """Each reading advances the clock this much, so that timestamps differ, as those of a real clock do."""
-_POLL_SECONDS: Final = 0.0005
-"""The real time between two checks of whether all threads are blocked."""
+_MIN_POLL_SECONDS: Final = 0.0001
+_MAX_POLL_SECONDS: Final = 0.005
+"""The real time between two checks of whether all threads are blocked. It grows while they work."""
 
 _real_sleep: Final = time.sleep
 _real_wait: Final = threading.Condition.wait
@@ -156,10 +157,13 @@ class VirtualClock:
 
     def _drive(self) -> None:
         """Expire the earliest timer whenever all other threads are blocked."""
+        pause = _MIN_POLL_SECONDS
         while self._is_running:
+            _real_sleep(pause)
             if not self._timers or not _are_other_threads_blocked():
-                _real_sleep(_POLL_SECONDS)
+                pause = min(2 * pause, _MAX_POLL_SECONDS)
                 continue
+            pause = _MIN_POLL_SECONDS
             with self._lock:
                 if timer := min(self._timers, key=lambda timer: timer.deadline, default=None):
                     self._now = max(self._now, timer.deadline)
@@ -172,27 +176,28 @@ def _release_if_locked(lock: threading.Lock) -> None:
 
 
 def _are_other_threads_blocked() -> bool:
-    """Return whether all other threads were asleep at the same moment.
+    """Return whether all other threads are asleep, and none has run during this check.
 
     The kernel knows this even of a thread that is ready but has no CPU. A thread that waits for the GIL is
-    asleep too, but each read of a file releases the GIL and wakes it, so its count of switches changes.
+    asleep too, but opening the first file releases the GIL and wakes it.
     """
-    switches = _read_switches_if_asleep()
-    return switches is not None and switches == _read_switches_if_asleep()
+    try:
+        cpu_times = _read_cpu_times()
+        return all(map(_is_asleep, cpu_times)) and cpu_times == _read_cpu_times()
+    except OSError:  # a thread has just ended
+        return False
 
 
-def _read_switches_if_asleep() -> dict[str, bytes] | None:
-    """Return the context switches of each other thread, or None if one of them is not asleep."""
-    switches, own_id = {}, str(threading.get_native_id())
-    for thread_id in os.listdir("/proc/self/task"):
-        if thread_id == own_id:
-            continue
-        try:
-            with open(f"/proc/self/task/{thread_id}/status", "rb", buffering=0) as file:
-                status = file.read(1 << 16)
-        except (FileNotFoundError, ProcessLookupError):  # the thread has just ended
-            return None
-        if b"\nState:\tS" not in status:
-            return None
-        switches[thread_id] = status.partition(b"\nvoluntary_ctxt_switches:")[2]
-    return switches
+def _read_cpu_times() -> dict[int, int]:
+    """Return the CPU time of each other thread, by its ID."""
+    thread_ids = set(map(int, os.listdir("/proc/self/task"))) - {threading.get_native_id()}
+    # This is how pthread_getcpuclockid derives a clock's ID. It also works for threads that are not Python's.
+    return {thread_id: time.clock_gettime_ns(~thread_id << 3 | 6) for thread_id in sorted(thread_ids)}
+
+
+def _is_asleep(thread_id: int) -> bool:
+    descriptor = os.open(f"/proc/self/task/{thread_id}/stat", os.O_RDONLY)
+    try:
+        return os.read(descriptor, 128).rpartition(b") ")[2].startswith(b"S")
+    finally:
+        os.close(descriptor)
