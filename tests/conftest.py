@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, settings
 from tests import external_data
 from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
+from tests.servers import nobody  # noqa: F401 - a fixture
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders

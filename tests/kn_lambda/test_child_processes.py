@@ -17,8 +17,8 @@ def interrupt_after_lock(frame, event, function):
 
 @pytest.mark.timeout(60)
 def test_ctrl_c_during_poll_ends_child(monkeypatch):
-    # The wait for another process takes real time. It always expires here, because the lock stays held.
-    monkeypatch.setattr(child_processes, "_TERMINATE_TIMEOUT_SECONDS", 0.1)
+    # The timeout always expires here, because the lock stays held.
+    monkeypatch.setattr(child_processes, "_TERMINATE_TIMEOUT_SECONDS", 0.1)  # real time: a child process
 
     with pytest.raises(KeyboardInterrupt), child_processes.start(["sleep", "600"]) as process:  # noqa: PT012
         process.stdout.close()

@@ -205,8 +205,7 @@ def test_deploy_continues_if_secrets_are_forbidden(platform, cli, server):
 
 def test_secret_check_times_out(service, kubectl, monkeypatch):
     kubectl("#!/bin/sh\nexec sleep 30")
-    # The wait for another process takes real time. A slow machine only makes it expire too.
-    monkeypatch.setattr(missing_secrets, "_TIMEOUT_SECONDS", 0.05)
+    monkeypatch.setattr(missing_secrets, "_TIMEOUT_SECONDS", 0.05)  # real time: a child process
     with raises_command_error("did not respond within"):
         missing_secrets.find_missing(Namespace(kube_context="c", namespace="ns"), service, [(SECRET, "KEY")])
 

@@ -10,7 +10,6 @@ from kn_common.kubernetes_client import transport
 from kn_common.kubernetes_client.kubeconfig import Connection
 from kn_common.kubernetes_client.rest import Client
 from tests.certificates import Certificate
-from tests.servers import nobody  # noqa: F401 - a fixture
 from tests.tinyserver import Response, TinyServer
 
 

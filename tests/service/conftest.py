@@ -15,7 +15,6 @@ from kn_lambda.main import main
 from service import logs
 from service.app import create_app
 from service.event_signatures import SignatureSettings
-from tests.servers import nobody  # noqa: F401 - a fixture
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_helpers import browser_of, signed_in
 from tests.service.dead_letter_helpers import running_dead_letter_service

@@ -7,7 +7,6 @@ import pytest
 
 from kn_common.state_storage.backend import Backend, open_backend
 from tests import emulated_aws, minio, s3server
-from tests.servers import nobody  # noqa: F401 - a fixture
 
 
 @pytest.fixture(scope="session")

@@ -213,8 +213,7 @@ async def test_ports_are_remapped_on_conflict(tmp_path, own, probe, taken):
 
 
 async def test_warns_of_connection_that_cluster_blocks(world, monkeypatch):
-    # The container is another process, so time is real. The test waits for the warning without a deadline.
-    monkeypatch.setattr(closed_connections, "_INITIAL_POLL_SECONDS", 0.02)
+    monkeypatch.setattr(closed_connections, "_INITIAL_POLL_SECONDS", 0.02)  # real time: it watches a process
     with socket.create_server(("127.0.0.1", 0)) as broker, socket.create_server(("127.0.0.1", 0)) as database:
         allowed, closed = broker.getsockname(), database.getsockname()
         script = (

@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.manifests.function import knative_service
+from local.emulator.serving import revision as revisions
 from local.emulator.serving.autoscaling import Autoscaler, Scaling
 from local.emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from local.emulator.serving.routing import Split, parse_host
@@ -89,7 +90,7 @@ async def test_crash_returns_502_and_later_requests_wait(fn):
 
 async def test_truncated_response_fails_and_pod_is_avoided(fn, monkeypatch):
     # The quarantine must outlast the next request, even on a busy machine.
-    monkeypatch.setattr("local.emulator.serving.revision._QUARANTINE_SECONDS", 600)
+    monkeypatch.setattr(revisions, "_QUARANTINE_SECONDS", 600)  # real time: the pods are processes
     revision = await fn.deploy(scale={"min-scale": "2"})
     await revision.wait_for_field("actualReplicas", 2)
     first = await fn.send()
