@@ -17,11 +17,13 @@ func main() {
 """
 
 
-def test_port_is_reserved_before_the_server_listens(launch, language):
+@pytest.mark.parametrize("env", [{}, {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}], ids=["dev", "local platform"])
+def test_port_is_reserved_before_the_server_listens(launch, language, env):
     if language == "go":
-        function = launch({"main.go": GO, "go.mod": "module shop\n\ngo 1.24\n"}, HANDLER="web:main.main")
+        files, handler = {"main.go": GO, "go.mod": "module shop\n\ngo 1.24\n"}, "web:main.main"
     else:
-        function = launch({"Procfile": SHELL}, HANDLER="web:Procfile")
+        files, handler = {"Procfile": SHELL}, "web:Procfile"
+    function = launch(files, HANDLER=handler, **env)
     port = function.wait_for_record(message="assigned")["port"]
     with socket.socket() as other, pytest.raises(OSError, match="Address already in use"):
         other.bind(("127.0.0.1", port))

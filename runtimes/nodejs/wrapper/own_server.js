@@ -65,11 +65,12 @@ function readCommand() {
   throw new HandlerError('no start command found; add a `start` script, or a Procfile with the line `web: COMMAND`');
 }
 
-/** Return a free port. Outside of a pod it stays reserved, as runtimes/python/wrapper/own_server.py explains. */
+/** Return a free port. Outside of a cluster it stays reserved, as runtimes/python/wrapper/own_server.py explains. */
 async function assignPort() {
   const listener = await reservePort('127.0.0.1', 0);
   const { port } = listener.address();
-  if (!process.env.KUBERNETES_SERVICE_HOST) await once(net.connect(port, '127.0.0.1').resume(), 'close');
+  const isLocal = ['', '127.0.0.1'].includes(process.env.KUBERNETES_SERVICE_HOST ?? '');
+  if (isLocal) await once(net.connect(port, '127.0.0.1').resume(), 'close');
   await once(listener.close(), 'close');
   return port;
 }

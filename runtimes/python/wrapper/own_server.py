@@ -96,16 +96,21 @@ def start_server(settings: Settings) -> Application:
 def assign_port(environ: Mapping[str, str]) -> int:
     """Return a free port for a server that cannot inherit a socket.
 
-    Outside of a pod, other processes share the ports. A connection that is closed from the port's side stays
+    Outside of a cluster, other processes share the ports. A connection that is closed from the port's side stays
     in TIME_WAIT for up to a minute. Meanwhile, the kernel does not choose the port for any other socket, but
     a server with SO_REUSEADDR can bind it. In a pod, a server does not need that option.
     """
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address: tuple[str, int] = listener.getsockname()
-        if not environ.get("KUBERNETES_SERVICE_HOST"):
+        if _is_local(environ):
             with socket.create_connection(address):
                 listener.accept()[0].close()
     return address[1]
+
+
+def _is_local(environ: Mapping[str, str]) -> bool:
+    """Return whether this is `kn-lambda dev` or the local platform, whose API server is on loopback."""
+    return environ.get("KUBERNETES_SERVICE_HOST", "") in ("", "127.0.0.1")
 
 
 def _read_command() -> str:

@@ -130,7 +130,7 @@ func launch(command string, ownPort int, variables ...string) (*program, error) 
 	return p, nil
 }
 
-// assignPort returns a free port. Outside of a pod it stays reserved, as runtimes/python/wrapper/own_server.py explains.
+// assignPort returns a free port. Outside of a cluster it stays reserved, as python/wrapper/own_server.py explains.
 func assignPort() (int, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -138,7 +138,7 @@ func assignPort() (int, error) {
 	}
 	defer listener.Close()
 	address := listener.Addr().(*net.TCPAddr)
-	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
+	if apiServer := os.Getenv("KUBERNETES_SERVICE_HOST"); apiServer != "" && apiServer != "127.0.0.1" {
 		return address.Port, nil
 	}
 	client, err := net.DialTCP("tcp", nil, address)

@@ -115,6 +115,6 @@ def _run_shadowed_module() -> None:
 
 sys.path += filter(None, os.environ.get("KNATIVE_LAMBDA_SHARED_FOLDERS", "").split(os.pathsep))  # see main.py
 sys.meta_path.insert(0, _ServerFinder())
-if not os.environ.get("KUBERNETES_SERVICE_HOST"):
+if os.environ.get("KUBERNETES_SERVICE_HOST", "") in ("", "127.0.0.1"):  # see own_server._is_local
     _allow_binding_reserved_port(os.environ.get("PORT", ""))
 _run_shadowed_module()
