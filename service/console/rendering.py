@@ -52,10 +52,14 @@ def set_program_name(program: str) -> None:
     _ENVIRONMENT.globals["program"] = program
 
 
-@functools.cache
 def asset_url(name: str) -> str:
     """Return a static file's URL. It includes a content hash, so browsers can cache it forever."""
-    return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
+    return f"{PREFIX}{name}?v={_hash_content(ASSETS[name].content)}"
+
+
+@functools.cache
+def _hash_content(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:12]
 
 
 def _compact_json(value: Any) -> str:
