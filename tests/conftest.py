@@ -85,7 +85,9 @@ def pytest_collection_finish() -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_report_to_serializable() -> Generator[None, Any, Any]:
     """Escape lone surrogates, which some tests log. pytest-xdist aborts the run on a report that has one."""
-    return _escape_surrogates((yield))
+    report = yield
+    # Nothing reads the keywords of a report, and they are half of what a worker sends.
+    return _escape_surrogates(report and report | {"keywords": {}})
 
 
 def _escape_surrogates(value: Any) -> Any:

@@ -16,7 +16,6 @@ REAL_TIME_TESTS = "real_time"
 
 UNSPLIT_FOLDERS = (
     "tests/e2e/",
-    "tests/runtimes/",
     "tests/service/",
     "tests/emulator/",
     "tests/components/",
@@ -30,10 +29,10 @@ _FIRST = (PROPERTY_TESTS, *(folder.split("/")[1] for folder in UNSPLIT_FOLDERS))
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_xdist_auto_num_workers() -> int | None:
-    """Use one worker for each CPU that this process may use. More would only starve each other."""
+    """Use one worker for each CPU, and one more to fill the time in which tests wait for other processes."""
     if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ:
         return None
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    return 1 + (len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -61,7 +61,7 @@ def test_replay_test_gives_expected_verdict(
 ):
     if missing := workbench.missing(name):
         pytest.skip(missing)
-    monkeypatch.setattr(caller, "START_SECONDS", 1)  # nothing restarts a process here
+    monkeypatch.setattr(caller, "START_SECONDS", 1)  # real time: nothing restarts a process here
     calls, request_count = calls_of(name)[:count], len(bank.asked)
     report = workbench.report(name, calls, change, is_seeded=name in NONDETERMINISTIC)
     assert verdict(report) == expected, [result for result in report["calls"] if result["kind"] != "same"][:3]
