@@ -3,13 +3,13 @@
 import os
 import shutil
 import subprocess
-import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 import boto3
+import httpx
 import pytest
 
 from kn_common.ports import reserve_port
@@ -51,6 +51,8 @@ def running(
 
 
 def _is_ready(address: str) -> bool:
-    with suppress(OSError), urllib.request.urlopen(f"http://{address}/minio/health/ready", timeout=5):
-        return True
-    return False
+    """Return whether the server accepts requests. Its readiness route succeeds before it does."""
+    try:
+        return httpx.get(f"http://{address}/minio/health/cluster", verify=False).is_success
+    except httpx.TransportError:
+        return False
