@@ -253,7 +253,7 @@ def test_invocation_survives_replica_and_instance_shutdown(run):
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         (folder / "objects" / CONTEXTS).mkdir(parents=True)
         # Seconds of silence, by which time the wrapper has reported the invocation.
-        running = stack.enter_context(contextlib.closing(Served(folder, 8)))
+        running = stack.enter_context(contextlib.closing(Served(folder, 8, function_port=0)))
         running.start("replica-0")
         running.begin("r1", seconds=20)
         running.function.wait_for_line("it ran")
