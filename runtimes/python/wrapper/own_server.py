@@ -96,9 +96,9 @@ def start_server(settings: Settings) -> Application:
 def assign_port(environ: Mapping[str, str]) -> int:
     """Return a free port for a server that cannot inherit a socket.
 
-    Outside of a cluster, other processes share the ports. A connection that is closed from the port's side stays
-    in TIME_WAIT for up to a minute. Meanwhile, the kernel does not choose the port for any other socket, but
-    a server with SO_REUSEADDR can bind it. In a pod, a server does not need that option.
+    Outside of a cluster, other processes share the ports. A connection that is closed from the port's side
+    stays in TIME_WAIT for up to a minute. Meanwhile, the kernel does not choose the port for any other
+    socket, but a server with SO_REUSEADDR can bind it. On a cluster, a server does not need that option.
     """
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address: tuple[str, int] = listener.getsockname()
