@@ -8,6 +8,7 @@ import threading
 import time
 import urllib.request
 from concurrent.futures import Future
+from pathlib import Path
 
 import pytest
 
@@ -70,6 +71,18 @@ def test_notification_ends_a_wait_before_its_deadline():
 async def test_deadline_does_not_expire_while_threads_work(work):
     async with asyncio.timeout(0.001):
         assert all(await asyncio.gather(*(asyncio.to_thread(work) for _ in range(4))))
+
+
+async def test_deadline_does_not_expire_while_a_thread_yields():
+    def yield_often():
+        # The kernel may now wake this thread 50 ms late, as it does on a busy machine.
+        Path(f"/proc/{threading.get_native_id()}/timerslack_ns").write_text("50000000")
+        for _ in range(5):
+            time.sleep(0)
+        return True
+
+    async with asyncio.timeout(0.001):
+        assert await asyncio.to_thread(yield_often)
 
 
 async def test_deadline_does_not_expire_while_a_request_is_on_its_way():

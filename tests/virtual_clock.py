@@ -100,7 +100,9 @@ class VirtualClock:
 
     def _sleep(self, seconds: float) -> None:
         if seconds <= 0:
-            _real_sleep(seconds)
+            # This only releases the GIL. A real `sleep(0)` blocks until the kernel's timer fires, and the
+            # clock would jump meanwhile.
+            select.select([], [], [], seconds)
             return
         (blocker := threading.Lock()).acquire()
         with self._set_timer(seconds, blocker.release):
