@@ -31,7 +31,7 @@ from automation.events.model import (
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import access, approval_policy, replies, rollouts
+from automation.functions import access, approval_policy, replay_tests, replies
 from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
 from automation.functions.commands import ApplyStack, SendReply
 from automation.functions.description import describe_rollout
@@ -221,7 +221,7 @@ class PlannedEvent:
         self.final_state = after_build(state, request, now) if updates and not reply.repeated else state
         """The state after the build that the event starts, or else after the event."""
         steps = planner.preview(before, replace(self.final_state, build=state.build)) if updates else ()
-        self.why_tests_end = rollouts.replay_test_loss_reason(
+        self.why_tests_end = replay_tests.replay_test_loss_reason(
             before, self.final_state, planner.settings.functions.keeping
         )
         """Why the event makes replay tests impossible for the function. Empty if it does not."""
@@ -286,7 +286,7 @@ class PlannedEvent:
         old, new = self.before.serving, self.final_state.deployment
         if not (old and new and isinstance(self.request.event, BuildRequest)):
             return False
-        if not rollouts.may_differ(old, new) or rollouts.replay_test_unsupported_reason(
+        if not replay_tests.may_differ(old, new) or replay_tests.replay_test_unsupported_reason(
             self.before.function, old, new
         ):
             return False

@@ -18,7 +18,7 @@ from automation.builds import revision_code
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions.inputs import CodeRequest, PreparedBuild
-from automation.functions.state import Build
+from automation.functions.state import Build, Deployment
 from automation.ports import NULL_REGISTRY, ImageRegistry, ObjectLocation, SourceStore, free_tag
 from automation.settings import AutomationSettings
 from automation.source import (
@@ -277,13 +277,13 @@ class RuntimeChoice(NamedTuple):
 def choose_runtime(
     code: Mapping[str, bytes],
     detected: DetectedHandler,
-    last: Build | None,
+    last: Build | Deployment | None,
     settings: AutomationSettings,
-    previous_constraints: Callable[[Build, DetectedHandler], list[VersionConstraint]],
+    previous_constraints: Callable[[Build | Deployment, DetectedHandler], list[VersionConstraint]],
 ) -> RuntimeChoice:
     """Return the version to build on.
 
-    `last` is the function's last build, and `previous_constraints` returns the constraints in its files.
+    `last` is what the new code replaces, and `previous_constraints` returns the constraints in its files.
     Raises PlatformError.
     """
     language = detected.language
@@ -291,9 +291,8 @@ def choose_runtime(
     stack_version = _known_version(language, language_versions.tag_version(image))
     if language is GO or (image and not stack_version):
         return RuntimeChoice(None)
-    last_version = (
-        last.runtime.removeprefix(language.name) if last and last.runtime.startswith(language.name) else ""
-    )
+    last_runtime = (last and last.spec.runtime) or ""
+    last_version = last_runtime.removeprefix(language.name) if last_runtime.startswith(language.name) else ""
     defaults = language_versions.LEGACY_DEFAULTS if last else language_versions.DEFAULTS
     preferred = last_version or stack_version or defaults[language.name]
     constraints = version_constraints(code, language, detected.entry)
@@ -388,7 +387,7 @@ def prepare(
                 previous_constraints = partial(_constraints_of_build, event.function, store, settings)
                 located = replace(detected, entry=posixpath.join(folder, detected.entry))
                 runtime_name, requested = choose_runtime(
-                    all_files, located, request.last, settings, previous_constraints
+                    all_files, located, request.base, settings, previous_constraints
                 )
             tools = settings.toolchain(detected.language, runtime_name)
             runtime = build_context.Runtime(wrapper=wrappers[detected.language.name], tools=tools)
@@ -463,7 +462,7 @@ def name_entry_file(code: Code, language: str | None) -> Code:
 
 
 def _read_context(
-    function: FunctionId, build: Build, store: SourceStore, settings: AutomationSettings
+    function: FunctionId, build: Build | Deployment, store: SourceStore, settings: AutomationSettings
 ) -> Code:
     """Return the compressed context of an earlier build. Raises SourceNotFound and store errors."""
     try:
@@ -479,10 +478,12 @@ def _constraints_of_build(
     function: FunctionId,
     store: SourceStore,
     settings: AutomationSettings,
-    build: Build,
+    build: Build | Deployment,
     detected: DetectedHandler,
 ) -> list[VersionConstraint]:
     """Return the version constraints of an earlier build, or none if its code is no longer stored."""
+    if not build.content_hash:  # a prebuilt image
+        return []
     try:
         context = _read_context(function, build, store, settings)
         with archives.open_source(context, settings.source_limits) as unpacked:

@@ -74,7 +74,12 @@ def with_withdrawal(state: FunctionState) -> FunctionState:
 
 def made_private(state: FunctionState) -> FunctionState:
     """Return the state with the public address withdrawn, and nothing else changed."""
-    return with_withdrawal(replace(state, configuration=replace(state.configuration, public=None)))
+    build, newest = state.build, state.deployment
+    if build and build.is_unfinished:
+        build = replace(build, spec=build.spec.without_public_address())
+    if newest and newest.configuration.public:
+        newest = replace(newest, is_withdrawn=True)
+    return with_withdrawal(replace(state, build=build, deployment=newest))
 
 
 def with_authentication_of(configuration: Configuration, policy: Configuration) -> Configuration:

@@ -102,12 +102,12 @@ def _approver_view(state: FunctionState) -> dict[str, Any]:
         "image": deployment.image if deployment else None,
         "building": build.content_hash if build and build.is_live else None,
         "configuration": describe_configuration(state.configuration),
-        "handler": state.handler or None,
+        "handler": state.spec.handler or None,
         "refused": next(
             (handled.id for handled in reversed(state.handled) if handled.status in DECLINED_STATUSES), None
         ),
         # IDs from earlier releases do not include Jobs.
-        **({"jobs": vars(state.jobs)} if state.jobs else {}),
+        **({"jobs": vars(state.spec.jobs)} if state.spec.jobs else {}),
     }
 
 

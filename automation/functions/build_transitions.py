@@ -6,12 +6,6 @@ from typing import Final, TypeGuard
 
 from automation.errors import InvalidEvent, Saturated
 from automation.events import scan_policy
-from automation.events.configuration import (
-    MIXED_EVENT_CONFIGURATION,
-    NEW_FUNCTION_CONFIGURATION,
-    PAYLOAD_FORMAT_1,
-    Configuration,
-)
 from automation.events.model import (
     BuildCancel,
     BuildComplete,
@@ -21,10 +15,12 @@ from automation.events.model import (
     FunctionDeploy,
 )
 from automation.events.scan_policy import Exposure
-from automation.functions import replies, reused_images, rollouts, setting_layers
+from automation.functions import replies, reused_images, revisions, rollouts, setting_layers, spec_changes
 from automation.functions.commands import ApplyStack, StoreContext
-from automation.functions.inputs import BuildAdmitted, CodeRequest, ImageScanned, PreparedBuild
+from automation.functions.inputs import BuildAdmitted, CodeRequest, EventInput, ImageScanned, PreparedBuild
+from automation.functions.reconfiguration import accept_change, reconfigure
 from automation.functions.replies import Decision
+from automation.functions.spec import Spec
 from automation.functions.state import (
     ABORTED_STATUSES,
     Build,
@@ -38,7 +34,6 @@ from automation.functions.state import (
 from automation.functions.transition import Transition
 from automation.source.image_layers import EXIT_COMPILE_ERROR, EXIT_NOT_REPLACEABLE
 from components import naming
-from components.manifests.function_variables import RESERVED_IF_DURABLE, reserved_name_message
 from components.manifests.invocation_records import RecordSupport
 from components.settings.scan import ScanSettings
 
@@ -54,6 +49,9 @@ _CANCELLATION_TTL: Final = datetime.timedelta(hours=24)
 
 _MAX_MESSAGE_CHARACTERS: Final = 1000
 
+DEFAULT_HANDLER: Final = "parser.handler"
+"""The handler of an image that was built elsewhere."""
+
 
 def code_request(transition: Transition) -> CodeRequest | None:
     """Return the code to read before the decision, or None if the event changes nothing.
@@ -67,76 +65,89 @@ def code_request(transition: Transition) -> CodeRequest | None:
     # a new build may replace the function's queued one
     if rejection and not (state.build and state.build.is_queued):
         raise Saturated(rejection)
-    running = state.deployment.handler if state.deployment else ""
+    base = spec_changes.base_spec(state, request)
+    applied = setting_layers.AppliedSettings(base)
+    if isinstance(event, FunctionDeploy):
+        applied = setting_layers.apply_settings(base, event)
+        event = replace(event, runtime=applied.runtime)
+    resets_handler = bool(base.handler) or setting_layers.HANDLER in applied.gone
     code = CodeRequest(
         event=event,
-        handler=handler_of(event, state),
-        running=running,
-        kept=_deployment_to_keep(event, state),
-        last=state.build,
+        handler=applied.spec.handler,
+        running=state.deployment.handler if state.deployment else "",
+        kept=None if resets_handler else _deployment_to_keep(state),
+        base=_runtime_source(state, request),
     )
     return _retry_code_request(code, event, state) if isinstance(event, BuildStart) and event.retry else code
 
 
-def _deployment_to_keep(event: BuildRequest, state: FunctionState) -> Deployment | None:
-    """Return the deployment whose entry point stays: a detected one that has started."""
+def _deployment_to_keep(state: FunctionState) -> Deployment | None:
+    """Return the deployment whose detected entry point stays: one that has started."""
     deployment, has_failed = state.serving, state.rollout is not None and state.rollout.has_failed
-    is_reset = bool(state.handler) or _resets_handler(event, state)
-    return deployment if deployment and deployment.content_hash and not (has_failed or is_reset) else None
+    return deployment if deployment and deployment.content_hash and not has_failed else None
 
 
-def _resets_handler(event: BuildRequest, state: FunctionState) -> bool:
-    """Return whether the event unsets the handler: by `--handler auto`, or in function.yaml."""
-    layers = event.layers if isinstance(event, FunctionDeploy) else None
-    removed = setting_layers.apply_layers(state, state.configuration, layers).gone if layers else frozenset()
-    return setting_layers.HANDLER in removed
+def _runtime_source(state: FunctionState, request: EventInput) -> Build | Deployment | None:
+    """Return the build or deployment whose runtime new code keeps, or None if there is none."""
+    base = spec_changes.select_base(state, request)
+    if base and base.spec.runtime is None:  # Earlier releases recorded only the last build's runtime.
+        base = state.build or base
+    return base if base and (base.content_hash or base.spec.runtime) else None
 
 
 def start_build(transition: Transition) -> Decision:
     """Build the code, unless the same content is being built or is already running."""
-    state, queue = transition.state, transition.request.build_queue
+    state, request = transition.state, transition.request
     if _was_cancelled(state, transition.build_request):
         return replies.cancelled_before(state, transition.meta)
-    prepared = transition.request.build
+    prepared, queue = request.build, request.build_queue
     assert prepared is not None, "the code must be read before the decision"
-    state = replace(apply_configuration(transition, prepared.event), handler=prepared.named)
+    event, build, running = prepared.event, state.build, state.deployment
+    is_same_content = build is not None and build.content_hash == prepared.content_hash
+    joined = build if is_same_content and _is_in_progress(build, transition.now) and not event.force else None
+    base = joined.spec if joined else spec_changes.base_spec(state, request)
+    spec = _with_code(base, spec_changes.apply_event(base, request), prepared)
     state = replace(
-        state,
+        accept_change(transition, spec),
         wary=_with_hash(state.wary, prepared.content_hash, state),
         strict_wrappers=_with_hash(state.strict_wrappers, prepared.content_hash, state),
     )
-    if isinstance(prepared.event, BuildStart) and (
-        rebuilt_revision := state.find_deployment(prepared.event.revision)
-    ):
-        state = replace(state, configuration=rebuilt_revision.configuration)
-    build, running = state.build, state.deployment
-    wants_replay_test = isinstance(prepared.event, FunctionDeploy) and prepared.event.tries
-    if not prepared.event.force:
-        if _is_in_progress(build, transition.now) and build.content_hash == prepared.content_hash:
-            make_reply = replies.queued if build.is_queued else replies.started
-            joined_state = replace(
-                state, build=_with_contexts(build, prepared.event), canary=transition.canary or state.canary
-            )
-            joined_state = (
-                replace(joined_state, tried_build=build.job_name) if wants_replay_test else joined_state
-            )
-            return transition.commit(joined_state, make_reply(state.function, build, joined=True))
-        if running and running.content_hash == prepared.content_hash:
-            unchanged = replace(state, build=supersede(build, transition.now))
-            return reconfigure(transition, unchanged, running, prepared.handler)
-    build = _new_build(transition, prepared)
-    store = StoreContext(key=prepared.context_key)
+    wants_replay_test = isinstance(event, FunctionDeploy) and event.tries
+    if joined:
+        state = replace(
+            state,
+            build=replace(_with_contexts(joined, event), spec=spec),
+            canary=transition.canary or state.canary,
+            tried_build=joined.job_name if wants_replay_test else state.tried_build,
+        )
+        make_reply = replies.queued if joined.is_queued else replies.started
+        return transition.commit(state, make_reply(state.function, joined, joined=True))
+    if running and running.content_hash == prepared.content_hash and not event.force:
+        unchanged = replace(state, build=supersede(build, transition.now))
+        return reconfigure(transition, unchanged, spec, prepared.handler)
+    if isinstance(event, BuildStart) and event.revision and (target := state.find_deployment(event.revision)):
+        state = revisions.abandon_for(state, target)  # a rollback whose image is gone
+    build = _new_build(transition, prepared, spec)
     is_full = queue and not queue.has_capacity(state.function.owner)
-    make_reply = replies.queued if transition.request.waits and is_full else replies.started
-    retried = isinstance(prepared.event, BuildStart) and prepared.event.retry
+    make_reply = replies.queued if request.waits and is_full else replies.started
+    retried = isinstance(event, BuildStart) and event.retry
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""
     state = replace(
         state, build=build, canary=state.canary if retried else transition.canary, tried_build=tested_job
     )
     state = reused_images.choose_build_method(state, prepared, transition.now)
     reply = make_reply(state.function, build, reuses=bool(state.reuse))
-    reply = replies.with_notes(reply, prepared, state.configuration, is_new=transition.state.is_gone)
-    return transition.commit(state, reply, store)
+    reply = replies.with_notes(reply, prepared, spec.configuration, is_new=transition.state.is_gone)
+    return transition.commit(state, reply, StoreContext(key=prepared.context_key))
+
+
+def _with_code(base: Spec, spec: Spec, prepared: PreparedBuild) -> Spec:
+    """Return the spec with the handler and the runtime that the code has resolved to."""
+    event, runtime = prepared.event, prepared.event.runtime or ""
+    layers = event.layers if isinstance(event, FunctionDeploy) else None
+    is_flag_current = runtime == base.runtime or bool(layers and setting_layers.RUNTIME in layers.by_flags)
+    is_from_flag = spec.is_runtime_from_flag and is_flag_current
+    return replace(spec, handler=prepared.named, runtime=runtime, is_runtime_from_flag=is_from_flag)
 
 
 def start_queued_build(transition: Transition) -> Decision:
@@ -198,9 +209,9 @@ def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionSta
     build = state.build
     if build is None:
         raise InvalidEvent(f"{state.function} has no build to retry; send build.start")
-    if rebuilt_revision := state.find_deployment(event.revision):
-        if rebuilt_revision.build_id == build.build_id:
-            event = replace(event, language=build.language or None, runtime=build.runtime or None)
+    if event.revision and (rebuilt_revision := state.find_deployment(event.revision)):
+        language = build.language if rebuilt_revision.build_id == build.build_id else None
+        event = replace(event, language=language or None, runtime=rebuilt_revision.spec.runtime or None)
         return replace(code, event=event, repeated=_build_of(rebuilt_revision, build))
     if event.build_id not in (None, build.build_id):
         summary = f"build_id: {event.build_id!r} is not the latest build of {state.function}"
@@ -276,7 +287,7 @@ def _with_hash(hashes: tuple[str, ...], new_hash: str, state: FunctionState) -> 
     )
 
 
-def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
+def _new_build(transition: Transition, prepared: PreparedBuild, spec: Spec) -> Build:
     function, meta, event = transition.state.function, prepared.event.meta, prepared.event
     build_id = _build_id(event)
     ids = (function.third_party_id, function.parser_id)
@@ -288,6 +299,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         context_key=prepared.context_key,
         image=prepared.image,
         handler=prepared.handler,
+        spec=spec,
         serves=prepared.serves,
         detection_version=prepared.detection_version,
         records=RecordSupport.KNOWN,
@@ -302,7 +314,6 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         source_bucket=event.source_bucket or "",
         source_prefix=event.source_prefix or "",
         language=event.language or "",
-        runtime=event.runtime or "",
         cause=meta.id,
         cause_source=meta.source,
         location=prepared.location,
@@ -466,7 +477,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         detection_version=build.detection_version,
         records=build.records,
         deployed_at=transition.now,
-        configuration=transition.state.configuration,
+        spec=build.spec,
         origin=_origin(build, transition.state.reuse),
         architecture=build.architecture,
         reason=_reason(transition.state, build),
@@ -491,26 +502,24 @@ def _adopt_prebuilt_image(transition: Transition, event: BuildComplete) -> Decis
     if transition.outdated:
         return replies.outdated(state, event.meta)
     reject_unscanned_image(transition.request.scan_policy, event.scan, event.image_uri)
-    state = replace(state, configuration=base_configuration(state))
     handler = state.deployment.handler if state.deployment else DEFAULT_HANDLER
-    deployment = prebuilt_deployment(
-        transition, state, _image_by_digest(event.image_uri, event.image_digest), handler
-    )
+    image = _image_by_digest(event.image_uri, event.image_digest)
+    spec = spec_changes.base_spec(state, transition.request)
+    deployment = prebuilt_deployment(transition, image, handler, spec)
     state = replace(state, desired_at=transition.time)
     return rollouts.roll_out(transition, state, deployment, (), replies.service_created)
 
 
-def prebuilt_deployment(transition: Transition, state: FunctionState, image: str, handler: str) -> Deployment:
+def prebuilt_deployment(transition: Transition, image: str, handler: str, spec: Spec) -> Deployment:
     """Return the deployment of an image that the event names."""
-    same_image = (
-        deployment.records for deployment in reversed(state.deployments) if deployment.image == image
-    )
+    history = reversed(transition.state.deployments)
+    same_image = (deployment.records for deployment in history if deployment.image == image)
     return Deployment(
         image=image,
         handler=handler,
         records=next(same_image, RecordSupport.UNKNOWN),
         deployed_at=transition.now,
-        configuration=state.configuration,
+        spec=spec,
         origin=Origin(event_id=transition.meta.id, event_source=transition.meta.source),
         architecture=transition.request.architecture,
         reason=transition.reason,
@@ -552,87 +561,3 @@ def record_scan(transition: Transition) -> Decision:
     exposure = replace(previous, findings=scan.findings) if scan.findings else None
     message = f"the deployed image has {len(scan.findings)} known vulnerabilities"
     return Decision(replace(state, exposure=exposure), (ApplyStack(message=message),))
-
-
-# The desired configuration, and how a running function gets it without a build.
-
-DEFAULT_HANDLER: Final = "parser.handler"
-"""The handler of an image that was built elsewhere."""
-
-
-def base_configuration(state: FunctionState) -> Configuration:
-    """Return the configuration that an event modifies. A new or deleted function gets the default."""
-    return NEW_FUNCTION_CONFIGURATION if state.is_gone else state.configuration
-
-
-def apply_configuration(transition: Transition, event: BuildRequest) -> FunctionState:
-    """Return the state with the event's configuration and handler. A build.start changes neither.
-
-    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or if the storage cannot
-    hold the runs of a function that becomes durable.
-    """
-    state = transition.state
-    configuration, build = base_configuration(state), transition.request.build
-    if configuration is NEW_FUNCTION_CONFIGURATION and build:
-        configuration = MIXED_EVENT_CONFIGURATION if build.reads_envelope else configuration
-        if build.reads_payload_format_1:
-            configuration = replace(configuration, env=(*configuration.env, PAYLOAD_FORMAT_1))
-        configuration = (
-            replace(configuration, default_concurrency=1) if build.is_aws_lambda else configuration
-        )
-    if isinstance(event, FunctionDeploy) and event.layers:
-        layered = setting_layers.apply_layers(state, configuration, event.layers)
-        if event.tries or transition.request.differing_calls is not None:
-            layered = setting_layers.keeping_ownership(state, layered, event.layers)
-        configuration, state = layered.configuration, setting_layers.apply_to_state(state, layered)
-    elif isinstance(event, FunctionDeploy):
-        configuration = configuration.with_fields_from(event.configuration, event.said)
-    if isinstance(event, FunctionDeploy):
-        if configuration.durable and (reserved := event.configuration.variables & RESERVED_IF_DURABLE):
-            raise InvalidEvent(f"spec.env: {reserved_name_message(min(reserved))}")
-        if configuration.durable and (configuration.http or configuration.public):
-            raise InvalidEvent(
-                "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"
-            )
-        if configuration.durable and not base_configuration(state).durable and transition.request.not_durable:
-            raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")
-    return replace(
-        state,
-        desired_at=transition.time,
-        deleted_at=None,
-        removed=None,
-        configuration=configuration,
-        handler=handler_of(event, state),
-    )
-
-
-def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
-    """Return the handler that the event names, or else the previously named handler."""
-    event_handler = event.handler if isinstance(event, FunctionDeploy) else None
-    if event_handler is None:
-        return "" if _resets_handler(event, state) else state.handler
-    return event_handler
-
-
-def reconfigure(
-    transition: Transition,
-    state: FunctionState,
-    running: Deployment,
-    handler: str = "",
-    configuration: Configuration | None = None,
-) -> Decision:
-    """Roll out the running image with the desired or the given configuration and handler.
-
-    The event's canary steps apply if this creates a new revision.
-    """
-    configuration = configuration or state.configuration
-    desired = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)
-    if desired.handler != running.handler:
-        desired = replace(desired, serves="")
-    if desired == replace(running, restored=0):
-        return transition.commit(state, replies.already_runs(state))
-    if desired.runs_as(running):  # Schedules and rollout options apply without a new revision.
-        state = replace(state, deployment=replace(running, configuration=configuration))
-        return transition.commit(state, replies.updated(state))
-    desired = replace(desired, reason=transition.reason)
-    return rollouts.roll_out(transition, state, desired, transition.canary, replies.updated)

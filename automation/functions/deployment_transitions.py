@@ -6,21 +6,19 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy, FunctionRollback, Reply
-from automation.functions import access, build_transitions, replies, revisions, rollouts
+from automation.functions import access, build_transitions, replies, revisions, rollouts, spec_changes
 from automation.functions.build_transitions import (
     DEFAULT_HANDLER,
-    apply_configuration,
-    reconfigure,
     start_build,
     supersede,
 )
 from automation.functions.commands import ApplyStack, RemoveContexts, RemoveStack
 from automation.functions.drift import GONE, Drift
 from automation.functions.inputs import DriftHeal, DriftObserved
+from automation.functions.reconfiguration import accept_change, configure, reconfigure, resolve_handler
 from automation.functions.replies import Decision
-from automation.functions.state import Build, DeletedFunction, Deployment, FunctionState, Phase
+from automation.functions.state import DeletedFunction, FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition
-from components.manifests.function import WEB
 
 # Transitions of function.deploy: an image, code or a configuration.
 
@@ -30,77 +28,36 @@ def deploy(transition: Transition) -> Decision:
     event = transition.event(FunctionDeploy)
     if event.image:
         return _deploy_image(transition, event)
-    return start_build(transition) if event.has_source else _deploy_configuration(transition, event)
-
-
-def _resolve_handler(event: FunctionDeploy, current: Deployment | Build | None) -> str:
-    """Return the handler that an event without code names.
-
-    If it names the current web application, the handler remains a web application.
-    """
-    handler = event.handler or ""
-    if current and current.handler in (WEB + handler, WEB + handler.replace(":", ".")):
-        return current.handler
-    return WEB + handler if ":" in handler else handler
+    return start_build(transition) if event.has_source else configure(transition, event)
 
 
 def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out a prebuilt image. A build in progress is superseded."""
-    build_transitions.reject_unscanned_image(transition.request.scan_policy, None, event.image)
-    state, running = apply_configuration(transition, event), transition.state.deployment
-    state = replace(state, build=supersede(state.build, transition.now), deleted_at=None)
-    handler = _resolve_handler(event, running) or (running.handler if running else DEFAULT_HANDLER)
-    deployment = build_transitions.prebuilt_deployment(transition, state, event.image, handler)
+    request, running = transition.request, transition.state.deployment
+    build_transitions.reject_unscanned_image(request.scan_policy, None, event.image)
+    spec = spec_changes.apply_event(spec_changes.base_spec(transition.state, request), request)
+    state = accept_change(transition, spec)
+    state = replace(state, build=supersede(state.build, transition.now))
+    handler = resolve_handler(event, spec, running) or (running.handler if running else DEFAULT_HANDLER)
+    deployment = build_transitions.prebuilt_deployment(transition, event.image, handler, spec)
     is_same_image = running and (running.image, running.handler) == (deployment.image, deployment.handler)
     if running and is_same_image and running.configuration == deployment.configuration and not event.force:
-        return transition.commit(state, replies.already_runs(state))
+        return reconfigure(transition, state, spec, handler)
     return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)
 
 
-def _deploy_configuration(transition: Transition, event: FunctionDeploy) -> Decision:
-    """Reconfigure the running function, or the one that is being built."""
-    state, running = apply_configuration(transition, event), transition.state.deployment
-    build = state.build
-    if build and build.is_live and event.handler:
-        build = replace(build, handler=_resolve_handler(event, build), serves="")
-        state = replace(state, build=build)
-    if running and build and build.is_live and state.build_needs_replay_test:
-        # The settings that came with the build wait for its replay test. Only this event's settings apply
-        # now.
-        without_build = replace(transition.state, configuration=running.configuration)
-        event_configuration = apply_configuration(
-            replace(transition, state=without_build), event
-        ).configuration
-        return reconfigure(transition, state, running, _resolve_handler(event, running), event_configuration)
-    if running:
-        return reconfigure(transition, state, running, _resolve_handler(event, running))
-    if build and build.is_live:
-        return transition.commit(state, replies.configured(state.function, build))
-    raise InvalidEvent(
-        f"cannot configure {state.function}: it is {transition.state.phase}; send spec.source with "
-        "spec.runtime, or build it with build.start"
-    )
-
-
 def restart(transition: Transition) -> Decision:
-    """Roll out the newest deployment again, so that all instances are replaced.
+    """Replace the instances of the newest deployment, under the next revision number.
 
-    Builds, replay tests and pending approvals are not affected. During a canary rollout, the stable revision
-    restarts first. The canary then restarts and gets its previous traffic percentage.
+    Builds, replay tests and pending approvals are not affected.
     """
-    state, running, rollout = transition.state, transition.state.deployment, transition.state.rollout
+    state, running = transition.state, transition.state.deployment
     if running is None:
         raise InvalidEvent(f"cannot restart {state.function}: it is {state.phase}; deploy it first")
-    is_canary = rollout is not None and any(
-        0 < percent < 100 for percent in (rollout.percent, *rollout.steps)
-    )
-    restarted = replace(running, restored=0, reason=transition.reason or "restart")
-    state = rollouts.start_rollout(transition, state, restarted, at_once=not is_canary)
-    if rollout and is_canary:
-        resumed = replace(rollout, stable_revision="", began_at=transition.now, step_at=None, failure="")
-        if not resumed.percent:
-            resumed = replace(resumed, percent=rollout.steps[0], steps=rollout.steps[1:])
-        state = replace(state, rollout=resumed)
+    reason = transition.reason or "restart"
+    restarted = replace(running, restored=0, restarts=state.original_number(running), reason=reason)
+    state = rollouts.replace_instances(state, transition.now, transition.policy)
+    state = rollouts.append(transition, state, restarted)
     return transition.commit(state, replies.restarted(state))
 
 
@@ -121,8 +78,6 @@ def delete(transition: Transition) -> Decision:
     serving = state.serving
     removed = serving and DeletedFunction(
         deployment=serving,
-        jobs=state.jobs,
-        from_file=state.from_file,
         wary=state.wary,
         strict_wrappers=state.strict_wrappers,
     )
@@ -171,12 +126,13 @@ def rollback(transition: Transition) -> Decision:
     target = revisions.rollback_target(state, event)
     original = state.original_number(target)
     next_state = replace(state, desired_at=transition.time, build=supersede(state.build, transition.now))
-    next_state = revisions.with_configuration_of(next_state, target)
-    if original == state.original_number(running) and target.configuration == running.configuration:
+    if state.is_newest(target) and target.configuration == running.configuration:
+        next_state = replace(next_state, deployment=replace(running, spec=target.spec, is_withdrawn=False))
         reply = replies.already_deployed(state, original)
         return transition.commit(next_state, _with_access_warning(reply, state, next_state))
     restored = replace(target, restored=original, reason=transition.reason)
-    state = rollouts.start_rollout(transition, next_state, restored, restoring=True)
+    next_state = revisions.abandon_for(next_state, target)
+    state = rollouts.start_rollout(transition, next_state, restored, at_once=True)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
 
@@ -200,15 +156,9 @@ def restore_deleted(transition: Transition) -> Decision:
         )
         raise InvalidEvent(f"cannot roll back {state.function}: it is {state.phase}; {remedy}")
     revived = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
-    revived = replace(
-        revived,
-        jobs=removed.jobs,
-        from_file=removed.from_file,
-        wary=removed.wary,
-        strict_wrappers=removed.strict_wrappers,
-    )
+    revived = replace(revived, wary=removed.wary, strict_wrappers=removed.strict_wrappers)
     restored = replace(removed.deployment, restored=0, reason=transition.reason or "restored after deletion")
-    state = rollouts.start_rollout(transition, revisions.with_configuration_of(revived, restored), restored)
+    state = rollouts.start_rollout(transition, revived, restored)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
-from automation.functions import public_access, texts
+from automation.functions import public_access, revisions, texts
 from automation.functions.drift import Drift
 from automation.functions.state import Author, Build, Deployment, FunctionState, HandledEvent, Rollout, Trial
 
@@ -26,6 +26,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "deleted_revision": state.removed.deployment.number if state.removed and state.deleted_at else None,
         "build": _build(state.build, state) if state.build else None,
         "revision": state.deployment.number if state.deployment else None,
+        "rollback_revision": revisions.default_target_number(state),
         "configuration": describe_configuration(state.configuration),
         "rollout": describe_rollout(state.rollout) if state.rollout else None,
         "given_up": describe_aborted_rollout(state),
@@ -94,10 +95,13 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "content_hash": deployment.content_hash or None,
         "build_id": deployment.build_id or None,
         "handler": deployment.handler,
+        "runtime": (deployment.content_hash and deployment.spec.runtime) or None,
         **({"serves": deployment.serves} if deployment.serves else {}),
         "deployed_at": _format_time(deployment.deployed_at),
         "event_id": deployment.cause or None,
         "restored": state.original_number(deployment) if deployment.restored else None,
+        "restarted": deployment.restarts or None,
+        "abandoned": deployment.is_abandoned,
         "reason": deployment.reason or None,
         "by": author.name or None,
         "approved_by": author.approver or None,

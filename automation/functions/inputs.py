@@ -31,13 +31,13 @@ class CodeRequest:
     event: BuildRequest
     """The event. A retry has the source of the build that it repeats."""
     handler: str | None = ""
-    """Name of the handler in the code, as in FunctionState."""
+    """Name of the handler in the code, as in Spec."""
     running: str = ""
     """Handler of the running deployment, if any. It is used if no handler is recorded."""
     kept: Deployment | None = None
     """The deployment whose detected entry point applies to the new code, if any."""
-    last: Build | None = None
-    """The function's last build, or None if there was none."""
+    base: Build | Deployment | None = None
+    """What the new code replaces. It keeps the runtime of that. None if the function was never built."""
     repeated: Build | None = None
     """The build whose context holds the code. None if the event contains or locates the code."""
 

@@ -105,21 +105,11 @@ def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: Cod
     ):
         return False
     if old.number == new.number:
-        return (old, before.rollout, before.build) == (new, after_build.rollout, after_build.build)
-    if (
-        code is None
-        or code.files
-        or code.unknown
-        or new.restored
-        or before.build is None
-        or after_build.build is None
-    ):
+        return (before.rollout, before.build) == (after_build.rollout, after_build.build)
+    if code is None or code.files or code.unknown or new.restored:
         return False
-    # Only the latest build records its runtime, and the earliest releases recorded none.
-    same_runtime = before.build.content_hash == old.content_hash and before.build.runtime in (
-        "",
-        after_build.build.runtime,
-    )
+    # The earliest releases recorded no runtime.
+    same_runtime = old.spec.runtime in ("", new.spec.runtime)
     settings = [
         (deployment.configuration, deployment.handler, deployment.architecture) for deployment in (old, new)
     ]

@@ -10,7 +10,6 @@ from automation.events.model import (
 from automation.functions.state import (
     Deployment,
     FunctionState,
-    Rollout,
 )
 
 HISTORY_LIMIT: Final = 10
@@ -20,53 +19,63 @@ MAX_PINNED_BY_RUNS: Final = 40
 """Maximum number of older deployments retained for durable runs. Each adds 1 KB to the record."""
 
 
-def with_configuration_of(state: FunctionState, deployment: Deployment) -> FunctionState:
-    """Return the state with the configuration of an earlier deployment.
+def prune_history(state: FunctionState, awaited: frozenset[int]) -> tuple[Deployment, ...]:
+    """Return the revisions to retain.
 
-    The explicit handler name is known only for the current deployment. For any other, the next build detects
-    it.
+    Those are the last 10, and those that the rollout or durable runs need. Restarts do not displace any of
+    the last 10 deployments.
     """
-    is_same_handler = state.deployment is not None and state.deployment.handler == deployment.handler
-    handler = state.handler if is_same_handler else None
-    return replace(state, configuration=deployment.configuration, handler=handler)
+    deployments, rollout = state.deployments, state.rollout
+    assert rollout is not None
+    needed = {rollout.stable, rollout.watch.stable if rollout.watch else rollout.stable}
+    originals = [deployment for deployment in deployments if not deployment.restarts]
+    needed |= {recent.number for recent in (*deployments[-HISTORY_LIMIT:], *originals[-HISTORY_LIMIT:])}
+    pinned = sorted((awaited - needed) & {deployment.number for deployment in deployments})
+    needed.update(pinned[-MAX_PINNED_BY_RUNS:])
+    return tuple(deployment for deployment in deployments if deployment.number in needed)
 
 
-def prune_history(
-    deployments: tuple[Deployment, ...], rollout: Rollout, awaited: frozenset[int]
-) -> tuple[Deployment, ...]:
-    """Return the last 10 deployments, including the stable one, and those that durable runs need."""
-    stable = {rollout.stable} if rollout.stable_revision else set[int]()
-    recent = HISTORY_LIMIT - sum(deployment.number in stable for deployment in deployments[:-HISTORY_LIMIT])
-    older = deployments[:-recent]
-    needed = [deployment.number for deployment in older if deployment.number in awaited][-MAX_PINNED_BY_RUNS:]
-    return (
-        *(deployment for deployment in older if deployment.number in stable.union(needed)),
-        *deployments[-recent:],
-    )
+def abandon_for(state: FunctionState, target: Deployment) -> FunctionState:
+    """Return the state with its newest deployment abandoned, if the target is an earlier one."""
+    newest = state.deployment
+    if newest is None or state.original_number(target) >= state.original_number(newest):
+        return state
+    return replace(state, deployment=replace(newest, is_abandoned=True))
+
+
+def default_target(state: FunctionState) -> Deployment | None:
+    """Return the last deployment before the newest one that has worked, differs and is not abandoned.
+
+    A restored or restarted deployment keeps its original place, so each further rollback goes further back.
+    """
+    newest, abandoned = state.deployment, set[int]()
+    if newest is None:
+        return None
+    place = state.original_number(newest)
+    for deployment in reversed(state.previous):
+        original = state.original_number(deployment)
+        if deployment.is_abandoned:
+            abandoned.add(original)
+        is_good = deployment.ready_at and not deployment.failure and original not in abandoned
+        if is_good and deployment.number < place and not deployment.runs_as(newest):
+            return deployment
+    return None
+
+
+def default_target_number(state: FunctionState) -> int | None:
+    """Return a number that names the default target, preferably the one that it was first deployed under."""
+    if (target := default_target(state)) is None:
+        return None
+    original = state.find_deployment(state.original_number(target))
+    return original.number if original and original.spec == target.spec else target.number
 
 
 def rollback_target(state: FunctionState, event: FunctionRollback) -> Deployment:
     """Return the deployment that a running function rolls back to. Raises InvalidEvent."""
     assert state.deployment is not None
-    return (
-        _find_named(state, event.revision) if event.revision else _previous_healthy(state, state.deployment)
-    )
-
-
-def _previous_healthy(state: FunctionState, running: Deployment) -> Deployment:
-    """Return the last healthy deployment before the running one that differs from it.
-
-    A restored deployment takes its original position, so each further rollback goes further back.
-    """
-    original = state.original_number(running)
-    for deployment in reversed(state.previous):
-        if (
-            deployment.number < original
-            and deployment.ready_at
-            and not deployment.failure
-            and not deployment.runs_as(running)
-        ):
-            return deployment
+    if target := _find_named(state, event.revision) if event.revision else default_target(state):
+        return target
+    original = state.original_number(state.deployment)
     others = ", ".join(
         f"{deployment.number}{_describe_health(deployment)}"
         for deployment in state.previous
@@ -81,7 +90,9 @@ def _previous_healthy(state: FunctionState, running: Deployment) -> Deployment:
 
 
 def _describe_health(deployment: Deployment) -> str:
-    return " (failed)" if deployment.failure else "" if deployment.ready_at else " (never became ready)"
+    if deployment.failure:
+        return " (failed)"
+    return " (never became ready)" if not deployment.ready_at else " (abandoned)" * deployment.is_abandoned
 
 
 def _find_named(state: FunctionState, revision: str) -> Deployment:

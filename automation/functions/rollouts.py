@@ -6,26 +6,17 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import AT_ONCE, Configuration, FailureLimit, RolloutPolicy
+from automation.events.configuration import AT_ONCE, FailureLimit, RolloutPolicy
 from automation.events.model import (
-    BuildComplete,
-    FunctionDeploy,
-    FunctionId,
     FunctionPromote,
     Reply,
 )
-from automation.functions import access, replies, untested_settings
+from automation.functions import access, replay_tests, replies, revisions
 from automation.functions.commands import ApplyStack
 from automation.functions.inputs import BlockedRoute, RolloutObserved, TrialEnded
-from automation.functions.replay_verdicts import Verdict
 from automation.functions.replies import Decision
-from automation.functions.revisions import prune_history, with_configuration_of
-from automation.functions.state import TOO_MANY_FAILED_CALLS, Deployment, FunctionState, Rollout, Trial
-from automation.functions.transition import Transition, author_of, with_author
-from automation.source.languages import DOCKERFILE
-from components import naming
-from components.manifests.function import WEB
-from components.manifests.invocation_history import HistorySettings
+from automation.functions.state import TOO_MANY_FAILED_CALLS, Deployment, FunctionState, Rollout, Trial, Watch
+from automation.functions.transition import Transition, with_author
 
 # A new revision is rolled back if it keeps failing, is not ready in time, or has too many failed invocations.
 
@@ -113,61 +104,122 @@ def start_rollout(
     deployment: Deployment,
     *,
     steps: tuple[int, ...] = (),
-    restoring: bool = False,
     at_once: bool = False,
 ) -> FunctionState:
     """Return the state with a new deployment, and the current one moved to the history.
 
-    `steps` are its traffic steps if they differ from the policy's. A restored deployment gets all traffic
-    once it is ready. Until then, the current one gets none if it is only a canary.
-
-    There are no steps with `at_once`, if the stable revision admits callers that the new one rejects, or if
-    the stable revision has failed to restart.
+    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, if the
+    stable revision admits callers that the new one rejects, or if the stable revision has failed to restart.
     """
-    stable, stable_revision = _stable(state)
-    is_split = state.rollout is not None and not state.rollout.has_arrived
-    policy = deployment.configuration.rollout or transition.policy
-    policy = replace(policy, failures=limit_of(deployment, transition.policy))
-    at_once = at_once or restoring or access.restricts_access(deployment, state.find_deployment(stable))
-    is_stable_down = bool(state.rollout and state.rollout.failure and not stable_revision)
-    steps = () if at_once or is_stable_down or not stable else steps or policy.steps
-    rollout = Rollout(
-        policy=policy,
-        percent=0 if restoring and is_split and stable_revision else (*steps, ALL_TRAFFIC)[0],
-        steps=steps[1:],
-        stable=stable,
-        stable_revision=stable_revision,
-        began_at=transition.now,
-    )
+    policy, unfinished = _policy_of(deployment, transition.policy), _unfinished_rollout(state)
+    rollout = _rollout_from_stable(state, policy, transition.now)
+    stable = state.find_deployment(rollout.stable) if rollout.stable else None
+    is_stable_down = bool(unfinished and unfinished.failure and not unfinished.stable_revision)
+    at_once = at_once or is_stable_down or not rollout.stable or access.restricts_access(deployment, stable)
+    if unfinished and stable:
+        state = revisions.abandon_for(state, stable)
+    deployment = replace(deployment, restarts=0, is_withdrawn=False)
+    state = append(transition, replace(state, rollout=rollout), deployment)
+    return _begin(state, () if at_once else steps or policy.steps, is_stable_latest=unfinished is None)
+
+
+def append(transition: Transition, state: FunctionState, deployment: Deployment) -> FunctionState:
+    """Return the state with a deployment under the next number. The state already has its rollout."""
+    number = max((earlier.number for earlier in state.deployments), default=0) + 1
     numbered = replace(
         deployment,
-        number=max((earlier.number for earlier in state.deployments), default=0) + 1,
+        number=number,
         cause=transition.cause,
         deployed_at=transition.now,
         revision="",
         ready_at=None,
         failure="",
+        is_abandoned=False,
     )
-    previous = prune_history(state.deployments, rollout, transition.awaited)
     # Knative creates no new revision for an unchanged template, and the old instances would keep their old
     # Secret values.
     is_unchanged = state.deployment is not None and deployment.runs_as(state.deployment)
-    has_no_traffic = is_split and state.rollout is not None and state.rollout.percent == 0
-    restarted = numbered.number if is_unchanged else state.restarted
-    state = replace(state, deployment=numbered, previous=previous, rollout=rollout, restarted=restarted)
-    if (
-        stable_revision
-        and deployment.configuration.public
-        and (has_no_traffic or not _may_get_public_traffic(state))
-    ):
+    return replace(
+        state,
+        deployment=numbered,
+        previous=revisions.prune_history(state, transition.awaited),
+        restarted=number if is_unchanged else state.restarted,
+    )
+
+
+def _policy_of(deployment: Deployment, environment: RolloutPolicy) -> RolloutPolicy:
+    policy = deployment.configuration.rollout or environment
+    return replace(policy, failures=limit_of(deployment, environment))
+
+
+def _unfinished_rollout(state: FunctionState) -> Rollout | None:
+    return state.rollout if state.rollout and not state.rollout.has_arrived else None
+
+
+def _rollout_from_stable(state: FunctionState, policy: RolloutPolicy, now: datetime.datetime) -> Rollout:
+    """Return a new rollout. Its stable revision is the last one that had all traffic."""
+    rollout = Rollout(policy=policy, began_at=now)
+    if unfinished := _unfinished_rollout(state):
+        stable = state.find_deployment(unfinished.stable) if unfinished.awaits_stable else None
+        return replace(
+            rollout,
+            stable=unfinished.stable,
+            stable_revision=stable.revision if stable else unfinished.stable_revision,
+            is_stable_outdated=unfinished.is_stable_outdated or unfinished.awaits_stable,
+        )
+    running = state.deployment
+    return replace(rollout, stable=running.number, stable_revision=running.revision) if running else rollout
+
+
+def _begin(state: FunctionState, steps: tuple[int, ...], *, is_stable_latest: bool) -> FunctionState:
+    """Return the state in which the newest deployment, which is not ready yet, heads for these steps.
+
+    Knative gives its percentage to the latest ready revision. Unless that is the stable one, it is a
+    deployment that was replaced, so the percentage stays at 0 until the newest one is ready. An outdated
+    stable revision restarts before it shares traffic with a canary.
+    """
+    assert state.rollout is not None
+    rollout = replace(state.rollout, percent=(*steps, ALL_TRAFFIC)[0], steps=steps[1:])
+    if steps and rollout.is_stable_outdated:
+        return replace(state, rollout=replace(rollout, stable_revision=""))
+    state = replace(state, rollout=rollout)
+    if rollout.stable_revision and not (is_stable_latest and _may_get_traffic_unobserved(state)):
         return replace(state, rollout=replace(rollout, percent=0, steps=steps))
     return state
 
 
-def _may_get_public_traffic(state: FunctionState) -> bool:
-    """Whether a public function's new revision may get traffic as soon as Knative finds it ready.
+def replace_instances(
+    state: FunctionState, now: datetime.datetime, environment: RolloutPolicy = AT_ONCE
+) -> FunctionState:
+    """Return the state in which new Knative revisions take over from those that have traffic.
 
-    Otherwise it starts at 0% until the control plane has seen it ready, so the address can stay open.
+    This follows a restart, and any other change of the revision template that is no new deployment. The
+    deployment keeps its traffic percentage and its watch for failed invocations. During a canary rollout,
+    the stable revision restarts first. `environment` is the policy if there is no rollout.
+    """
+    deployment, rollout = state.deployment, state.rollout
+    if deployment is None:
+        return state
+    if rollout is None or rollout.has_arrived:
+        rollout = _rollout_in_place(state, _policy_of(deployment, environment), now)
+    rollout = replace(rollout, is_stable_outdated=True, began_at=now, step_at=None, failure="")
+    state = replace(state, rollout=rollout)
+    return _begin(state, rollout.canary_steps, is_stable_latest=False) if rollout.canary_steps else state
+
+
+def _rollout_in_place(state: FunctionState, policy: RolloutPolicy, now: datetime.datetime) -> Rollout:
+    """Return a rollout of the deployment that has all traffic. A watch continues after it."""
+    watched = state.rollout
+    if watched is None or watched.step_at is None:
+        return _rollout_from_stable(state, policy, now)
+    watch = Watch(stable=watched.stable, stable_revision=watched.stable_revision, step_at=watched.step_at)
+    return replace(_rollout_from_stable(state, watched.policy, now), watch=watch)
+
+
+def _may_get_traffic_unobserved(state: FunctionState) -> bool:
+    """Whether a new revision may get traffic as soon as Knative finds it ready.
+
+    A public one that is not verified waits until the control plane has seen it, so the address can stay open.
     """
     routable = access.routable(state)
     is_open = all(deployment.configuration.public for deployment in routable)
@@ -182,11 +234,9 @@ def roll_out(
     reply: Callable[[FunctionState], Reply],
 ) -> Decision:
     """Roll out a deployment and reply with `reply`, unless it must first pass a replay test."""
-    replay_test = _required_replay_test(transition, state, deployment, steps)
+    replay_test = replay_tests.required_replay_test(transition, state, deployment, steps)
     if replay_test and not replay_test.passes:
-        waiting_state = untested_settings.without_candidate_settings(
-            replace(state, trial=replay_test), transition.state.configuration
-        )
+        waiting_state = replace(state, trial=replay_test)
         return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, replay_test))
     state = (
         _roll_out_candidate(transition, state, replay_test)
@@ -239,22 +289,15 @@ def _promote_candidate(transition: Transition, event: FunctionPromote) -> Decisi
 
 def _roll_out_candidate(transition: Transition, state: FunctionState, replay_test: Trial) -> FunctionState:
     """Return the state with a replay test's candidate deployed. Its cause stays the original event."""
-    next_state = replace(state, configuration=replay_test.candidate.configuration)
-    if state.build and state.build.is_live and not replay_test.is_built:
-        next_state = replace(state, configuration=_with_changes(state, replay_test.candidate.configuration))
-    state = start_rollout(transition, next_state, replay_test.candidate, steps=replay_test.canary)
+    candidate, build, running = replay_test.candidate, state.build, state.deployment
+    if running and build and build.is_unfinished:
+        build = replace(build, spec=build.spec.with_changes(running.current_spec, candidate.spec))
+        if candidate.handler != running.handler:
+            build = replace(build, handler=candidate.handler, serves="")
+    state = start_rollout(transition, replace(state, build=build), candidate, steps=replay_test.canary)
     assert state.deployment is not None
     deployment = replace(state.deployment, cause=replay_test.candidate.cause)
     return replace(state, deployment=deployment, trial=replace(replay_test, revision=deployment.number))
-
-
-def _with_changes(state: FunctionState, tested: Configuration) -> Configuration:
-    """Return the configuration of a build in progress, plus the settings that passed a replay test."""
-    assert state.deployment is not None
-    running = state.deployment.configuration
-    names = running.settings | tested.settings
-    changed = [name for name in names if running.with_settings_from(tested, [name]) != running]
-    return state.configuration.with_settings_from(tested, changed)
 
 
 def restart_after_service_loss(transition: Transition) -> FunctionState:
@@ -271,7 +314,9 @@ def restart_after_service_loss(transition: Transition) -> FunctionState:
     else:
         restarted = replace(
             rollout,
-            percent=rollout.percent or ALL_TRAFFIC,
+            percent=(*rollout.canary_steps, ALL_TRAFFIC)[0],
+            steps=rollout.canary_steps[1:],
+            watch=None,
             stable_revision="",
             began_at=transition.now,
             step_at=None,
@@ -300,12 +345,10 @@ def after_interruption(state: FunctionState, now: datetime.datetime) -> Function
     if rollout and rollout.awaits_stable:
         return state
     if rollout is None or rollout.has_arrived:
-        rollout = Rollout(policy=AT_ONCE, stable=deployment.number, began_at=now)
-        rollout = replace(rollout, stable_revision=deployment.revision)
+        rollout = _rollout_in_place(state, AT_ONCE, now)
     if not rollout.stable_revision:
         return replace(state, interrupted=deployment.number)
-    steps = (rollout.percent, *rollout.steps) if 0 < rollout.percent < ALL_TRAFFIC else rollout.steps
-    paused = replace(rollout, percent=0, steps=steps, step_at=None, began_at=now)
+    paused = replace(rollout, percent=0, steps=rollout.canary_steps, step_at=None, began_at=now)
     return replace(state, deployment=replace(deployment, revision=""), rollout=paused)
 
 
@@ -336,8 +379,9 @@ def observe(transition: Transition) -> Decision:
         return Decision(unblocked, (ApplyStack(message=message),))
     if rollout is not None and rollout.awaits_stable:
         return _apply_if_changed(state, _observe_stable_restart(state, rollout, observation, transition.now))
-    if observation.ready and not (deployment.revision and deployment.ready_at):
-        deployment = replace(deployment, revision=observation.revision, ready_at=transition.now)
+    if observation.ready:
+        ready_at = deployment.ready_at or transition.now
+        deployment = replace(deployment, revision=observation.revision, ready_at=ready_at)
     after = replace(state, deployment=deployment)
     if observation.ready and access.needs_probe(state):
         after = replace(after, probed=deployment.number)
@@ -398,7 +442,9 @@ def promote(transition: Transition) -> Decision:
         return _promote_candidate(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
-    if event.percent < ALL_TRAFFIC and (not state.rollout.stable_revision or _restricts_access(state)):
+    is_restart = state.is_newest(state.find_deployment(state.rollout.stable))
+    can_split = state.rollout.stable_revision and not (is_restart or _restricts_access(state))
+    if event.percent < ALL_TRAFFIC and not can_split:
         return replies.nothing_to_promote(state, event.meta)
     after = replace(
         _set_traffic_percent(state, state.rollout, event.percent, transition.now), desired_at=transition.time
@@ -411,13 +457,6 @@ def needs_observation(state: FunctionState) -> bool:
     return state.deployment is not None and (state.rollout is not None or not state.deployment.revision)
 
 
-def _stable(state: FunctionState) -> tuple[int, str]:
-    """Return the number and revision name of the deployment that a new one is compared with."""
-    if state.rollout is not None and not state.rollout.has_arrived:
-        return state.rollout.stable, state.rollout.stable_revision
-    return (state.deployment.number, state.deployment.revision) if state.deployment else (0, "")
-
-
 def _observe_stable_restart(
     state: FunctionState, rollout: Rollout, observation: RolloutObserved, now: datetime.datetime
 ) -> FunctionState:
@@ -428,7 +467,9 @@ def _observe_stable_restart(
         replace(earlier, revision=observation.revision) if earlier.number == observation.number else earlier
         for earlier in state.previous
     ]
-    resumed = replace(rollout, stable_revision=observation.revision, began_at=now, failure="")
+    resumed = replace(
+        rollout, stable_revision=observation.revision, is_stable_outdated=False, began_at=now, failure=""
+    )
     return replace(state, previous=tuple(updated), rollout=resumed)
 
 
@@ -439,7 +480,7 @@ def _advance(
     if not ready:
         return state
     assert state.deployment is not None
-    if rollout.percent == 0 and (rollout.steps or state.deployment.configuration.public):
+    if rollout.percent == 0:
         # The rollout is complete only when Knative has moved the traffic as well.
         released = replace(rollout, percent=(*rollout.steps, ALL_TRAFFIC)[0], steps=rollout.steps[1:])
         return replace(state, rollout=replace(released, began_at=now, failure=""))
@@ -449,12 +490,9 @@ def _advance(
         )
     if rollout.step_at is None:
         started = replace(rollout, step_at=now, failure="")
-        gets_all_traffic = rollout.percent in (0, ALL_TRAFFIC)
-        return (
-            _set_traffic_percent(state, started, ALL_TRAFFIC, now)
-            if gets_all_traffic
-            else replace(state, rollout=started)
-        )
+        if rollout.percent == ALL_TRAFFIC:
+            return _set_traffic_percent(state, started, ALL_TRAFFIC, now)
+        return replace(state, rollout=started)
     if rollout.has_arrived:
         until = watched_until(rollout)
         return replace(state, rollout=None) if until is None or at >= until else state
@@ -468,21 +506,35 @@ def _set_traffic_percent(
     state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime
 ) -> FunctionState:
     """Set the newest deployment's traffic percentage. 100% completes the rollout."""
-    ready = rollout.step_at is not None
-    if not ready and rollout.percent == 0 and state.deployment and state.deployment.configuration.public:
-        # It gets the percentage once it is ready. See `_may_get_public_traffic`.
-        percentages = (
-            (percent, *(step for step in rollout.steps if step > percent)) if percent < ALL_TRAFFIC else ()
-        )
-        return replace(state, rollout=replace(rollout, steps=percentages))
-    if percent == ALL_TRAFFIC and ready:
-        arrived = replace(rollout, percent=ALL_TRAFFIC, steps=(), step_at=now)
-        watched = state.deployment is not None and not state.deployment.restored and watched_until(arrived)
-        return replace(state, rollout=arrived if watched else None)
     steps = tuple(step for step in rollout.steps if step > percent)
-    return replace(
-        state, rollout=replace(rollout, percent=percent, steps=steps, step_at=now if ready else None)
-    )
+    if rollout.step_at is None:
+        is_stable_latest = rollout.percent > 0 and not rollout.awaits_stable
+        if rollout.awaits_stable:
+            rollout = _rollout_from_stable(state, rollout.policy, now)
+        steps = (percent, *steps) if percent < ALL_TRAFFIC else ()
+        return _begin(replace(state, rollout=rollout), steps, is_stable_latest=is_stable_latest)
+    rollout = replace(rollout, percent=percent, steps=steps, step_at=now)
+    if percent < ALL_TRAFFIC:
+        return replace(state, rollout=rollout)
+    if watch := rollout.watch:
+        rollout = replace(rollout, stable=watch.stable, stable_revision=watch.stable_revision)
+        rollout = replace(rollout, step_at=watch.step_at, watch=None)
+    is_watched = watched_until(rollout) and _automatic_target(state, rollout)
+    return replace(state, rollout=rollout if is_watched else None)
+
+
+def _automatic_target(state: FunctionState, rollout: Rollout) -> Deployment | None:
+    """Return the deployment to roll back to if the newest one fails, or None if that would not help."""
+    newest = state.deployment
+    assert newest is not None
+    stable = state.find_deployment(rollout.stable) if rollout.stable else None
+    # After a restart, or a rollback to the stable deployment, the same thing would only fail again.
+    if stable is None or state.is_newest(stable):
+        return None
+    # An abandoned deployment is still the stable one if the newest has replaced the rollback from it.
+    if stable.is_abandoned and state.original_number(newest) > stable.number:
+        stable = revisions.default_target(state) or stable
+    return None if stable.failure else stable
 
 
 def _roll_back(
@@ -493,36 +545,27 @@ def _roll_back(
     If there is none, or a rollback would not help, only the reason and the revision that has the traffic are
     recorded.
     """
-    deployment = state.deployment
+    deployment, target = state.deployment, _automatic_target(state, rollout)
     assert deployment is not None
-    target = next(
-        (earlier for earlier in state.previous if rollout.stable and earlier.number == rollout.stable), None
-    )
-    # If a restored deployment fails, there is no better one before it, and rollbacks would repeat forever.
-    is_repeated_rollback = (
-        deployment.restored and target and state.original_number(deployment) == state.original_number(target)
-    )
-    if target is None or is_repeated_rollback or observation.cut_off:
+    if target is None or observation.cut_off:
         stable = rollout.stable_revision or observation.revision
         return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
     restored = replace(target, restored=state.original_number(target), reason="")
-    # The rollout did not complete, so the stable revision keeps the traffic until the restored one is ready.
-    unfinished: Rollout | None = replace(rollout, step_at=None)
+    # The stable revision has the traffic until the restored one is ready. An outdated one never gets it back.
+    is_stable_usable = not (rollout.has_arrived and rollout.is_stable_outdated)
     # An automatic rollback never widens access. Authentication that never took effect is not kept, because it
     # may be the reason why the revision does not start.
     policy = access.current_policy(state)
     if access.admits_more(target.configuration, policy) and (policy.public is None or deployment.ready_at):
         restricted = access.with_authentication_of(target.configuration, policy)
-        restored = replace(restored, configuration=restricted)
-        if policy.public:
-            unfinished = None  # the stable revision must not get traffic again
-    building = state.build is not None and state.build.is_live
+        restored = replace(restored, spec=replace(target.spec, configuration=restricted))
+        is_stable_usable = is_stable_usable and not policy.public
     failed = replace(
-        state if building else with_configuration_of(state, restored),
-        deployment=replace(deployment, failure=reason),
-        rollout=unfinished,
+        state,
+        deployment=replace(deployment, failure=reason, is_abandoned=True),
+        rollout=replace(rollout, step_at=None) if is_stable_usable else None,
     )
-    return start_rollout(transition, failed, restored, restoring=True)
+    return start_rollout(transition, failed, restored, at_once=True)
 
 
 def _progress_message(before: FunctionState, after: FunctionState) -> str:
@@ -545,82 +588,3 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     if after.rollout.step_at is None:
         return f"revision {after.rollout.stable} is ready again; starting revision {new.number} alongside it"
     return f"revision {new.number} is ready and receives {after.rollout.percent}% of traffic"
-
-
-# Decides which deployments need a replay test before they get traffic. `automation/replay_test_watcher.py`
-# runs the tests.
-
-
-def _required_replay_test(
-    transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
-) -> Trial | None:
-    """Return the replay test that a deployment must pass, or None if none is requested or useful."""
-    request, running = transition.request, state.serving
-    event = request.event
-    is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
-    is_requested = (
-        state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
-    )
-    if request.passes_trial or not (is_requested or request.differing_calls is not None):
-        return None
-    if running is None or not may_differ(running, candidate):
-        return None
-    reason = replay_test_unsupported_reason(state.function, running, candidate)
-    return Trial(
-        id=naming.digest(str(state.function), event.meta.source, event.meta.id),
-        candidate=replace(candidate, cause=transition.cause),
-        beside=running.number,
-        began_at=transition.now,
-        is_asked=is_requested,
-        is_built=is_built,
-        differing_calls=request.differing_calls,
-        canary=canary,
-        author=author_of(state, request),
-        verdict=Verdict(unjudged=reason) if reason else None,
-    )
-
-
-def may_differ(running: Deployment, candidate: Deployment) -> bool:
-    """Whether a deployment may respond differently in a replay test. Scale and Secrets do not count."""
-    before, after = (
-        (deployment.image, deployment.handler, deployment.configuration.env)
-        for deployment in (running, candidate)
-    )
-    return before != after
-
-
-def replay_test_loss_reason(before: FunctionState, after: FunctionState, environment: HistorySettings) -> str:
-    """Return why a change makes replay tests impossible for a function, or an empty string.
-
-    `environment` is the environment's invocation history settings.
-    """
-    old, new = before.deployment, after.deployment
-    if old is None or new is None or before.serving is None:
-        return ""
-    history_before, history_after = (
-        (deployment.configuration.calls or HistorySettings()).within(environment) for deployment in (old, new)
-    )
-    if history_before.off or replay_test_unsupported_reason(before.function, old, before.serving):
-        return ""
-    if history_after.off:
-        return "its invocation history is deleted"
-    if not set(history_after.mask) <= set(history_before.mask):
-        return "a new mask deletes the data in its invocation history"
-    if history_before.requests and not history_after.requests:
-        return "its outgoing requests are no longer recorded"
-    return replay_test_unsupported_reason(before.function, new)
-
-
-def replay_test_unsupported_reason(function: FunctionId, *deployments: Deployment) -> str:
-    """Return why replay tests do not support these deployments, or an empty string."""
-    for deployment in deployments:
-        if deployment.configuration.durable:
-            return (
-                "replay tests do not support durable functions; use `kn-lambda runs check "
-                f"{function}` to replay their runs"
-            )
-        if deployment.configuration.http or deployment.handler.startswith(WEB):
-            return "replay tests do not support web functions"
-        if deployment.handler == DOCKERFILE.manifest:
-            return "replay tests do not support custom servers"
-    return ""

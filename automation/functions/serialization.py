@@ -16,13 +16,18 @@ from typing import Any, Final, get_args, get_origin, get_type_hints
 
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
+from automation.functions import compat
 from automation.functions.plan_model import PendingApproval
+from automation.functions.spec import Spec
 from automation.functions.state import FunctionState
 
 VERSION: Final = 1
 
 _TOP_LEVEL_APPROVAL_FIELDS: Final[dict[str, Any]] = {"by": "", "senders": (), "summary": ()}
 """Pending approval fields that are stored outside `parked`, where older replicas reject unknown fields."""
+
+_SPEC_HOLDERS: Final = ("build", "deployment", "previous", "trial", "removed")
+"""The fields whose stored layout differs from their types. See `compat`."""
 
 RECORD: Final = "record"
 """Name of the stack output that holds the state."""
@@ -45,8 +50,12 @@ def dumps(state: FunctionState) -> str:
         **_fields(state),
         **{name: value for name, value in approval_fields.items() if value},
     }
-    if state.handler is not None:  # An empty handler is meaningful: no event has named one.
-        data["handler"] = state.handler
+    data |= {name: json.loads(_encode(data[name])) for name in _SPEC_HOLDERS if name in data}
+    compat.write_record(data, json.loads(_encode(state.spec)))
+    return _encode(data)
+
+
+def _encode(data: object) -> str:
     # Frozen dataclasses cannot contain themselves, and the check would take a tenth of the time.
     return json.dumps(data, separators=(",", ":"), default=_to_json, check_circular=False)
 
@@ -60,6 +69,7 @@ def loads(text: str) -> FunctionState:
         approval_fields = {name: data.pop(f"parked_{name}", ()) for name in _TOP_LEVEL_APPROVAL_FIELDS}
         if "parked" in data:
             data["parked"] |= {name: value for name, value in approval_fields.items() if value}
+        compat.read_record(data)
         state: FunctionState = _from_json(FunctionState, data)
         return state
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -68,7 +78,9 @@ def loads(text: str) -> FunctionState:
 
 def _fields(item: Any) -> dict[str, Any]:
     """Return a dataclass's non-empty fields."""
-    values = {key: value for key, value in vars(item).items() if value not in (None, "", ())}
+    # In a spec, an empty string means that there is none, and None that it is not recorded.
+    empty = (None, ()) if isinstance(item, Spec) else (None, "", ())
+    values = {key: value for key, value in vars(item).items() if value not in empty}
     if values.get("configuration") == EMPTY_CONFIGURATION:
         del values["configuration"]
     return values | values.pop(_NEWER_FIELDS) if _NEWER_FIELDS in values else values

@@ -1,7 +1,7 @@
 """A function's settings in two layers: function.yaml, and the flags that override it.
 
 A setting that is removed from function.yaml is removed from the function. A setting from a flag stays until
-it is unset. A function's state therefore records the names of the settings from its last function.yaml.
+it is unset. A spec therefore records the names of the settings from its last function.yaml.
 `kn-lambda deploy` sends the two layers separately. Events without layers set only the fields that they
 contain.
 """
@@ -14,19 +14,18 @@ from automation.events.configuration import (
     EMPTY_CONFIGURATION,
     ENV_PREFIX,
     INPUT_FORMATS,
-    NEW_FUNCTION_CONFIGURATION,
-    Configuration,
     Layers,
 )
 from automation.events.field_readers import spellings
-from automation.events.model import FunctionDeploy, FunctionEvent
-from automation.functions.state import FunctionState
+from automation.events.model import FunctionDeploy
+from automation.functions.spec import Spec
 from components.manifests.function import COMMAND_PREFIX
 
 FILE: Final = "function.yaml"
 """The first item of `from_file`, so that an empty list means that no file was deployed yet."""
 HANDLER: Final = "handler"
 JOBS: Final = "jobs"
+RUNTIME: Final = "runtime"
 _NEVER_REMOVED: Final = frozenset(ENV_PREFIX + name for name in INPUT_FORMATS)
 """These settings are never removed, because the function's code relies on them."""
 _PATHS: Final[Mapping[str, str]] = {
@@ -43,117 +42,125 @@ _PATHS: Final[Mapping[str, str]] = {
     "failures": "rollout.failures",
     "public": "http.public",
     HANDLER: "runtime.handler",
+    RUNTIME: "runtime.version",
 }
 _FLAGS: Final[Mapping[str, str]] = {
     "min_scale": "--min auto",
     "max_scale": "--max auto",
     HANDLER: "--handler auto",
+    RUNTIME: "--runtime auto",
 }
 
 
 @dataclass(frozen=True)
-class LayeredSettings:
-    """A function's settings after an event, with notes for the user."""
+class AppliedSettings:
+    """A function's spec after an event, with notes for the user."""
 
-    configuration: Configuration
-    from_file: tuple[str, ...]
-    """As in FunctionState."""
-    gone: frozenset[str]
+    spec: Spec
+    gone: frozenset[str] = frozenset()
     """Names of the settings that were removed."""
-    notes: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+    runtime: str | None = None
+    """The runtime that is asked for. None lets the build choose one."""
 
 
-def apply_layers(state: FunctionState, before: Configuration, layers: Layers) -> LayeredSettings:
-    """Return a function's settings after function.yaml and flags are applied."""
-    current, flags = _setting_names(before, state), layers.by_flags
-    owned = frozenset(state.from_file) & current
+def apply_settings(before: Spec, event: FunctionDeploy) -> AppliedSettings:
+    """Return the spec with an event's settings. The runtime is recorded once the code is read."""
+    spec = replace(
+        before,
+        handler=before.handler if event.handler is None else event.handler,
+        jobs=before.jobs if event.keeps_jobs else event.jobs,
+    )
+    if event.layers is None:
+        configuration = before.configuration.with_fields_from(event.configuration, event.said)
+        return AppliedSettings(replace(spec, configuration=configuration), runtime=event.runtime)
+    applied = _apply_layers(before, spec, event.layers)
+    if HANDLER in applied.gone and event.handler is None:
+        applied = replace(applied, spec=replace(applied.spec, handler=""))
+    if JOBS in applied.gone and event.keeps_jobs:
+        applied = replace(applied, spec=replace(applied.spec, jobs=None))
+    return _apply_runtime(applied, event, event.layers) if event.has_source else applied
+
+
+def _apply_runtime(applied: AppliedSettings, event: FunctionDeploy, layers: Layers) -> AppliedSettings:
+    """Return the settings with the runtime. Unlike other settings, it stays when nothing sets it any more."""
+    current, is_set = applied.spec.runtime or "", RUNTIME in layers.by_flags
+    is_kept = applied.spec.is_runtime_from_flag and RUNTIME not in layers.unset
+    applied = replace(applied, spec=replace(applied.spec, is_runtime_from_flag=is_set or is_kept))
+    is_same_language = current.startswith(event.language or "")
+    if is_kept and not is_set and is_same_language and event.runtime not in (None, current):
+        note = _override_note(RUNTIME, applied.spec)
+        return replace(applied, runtime=current, notes=(*applied.notes, note))
+    return replace(applied, runtime=event.runtime)
+
+
+def _apply_layers(before: Spec, spec: Spec, layers: Layers) -> AppliedSettings:
+    """Apply function.yaml and flags. `spec` already has the event's handler and Job limits."""
+    current, flags = _setting_names(before), layers.by_flags
+    owned = frozenset(before.from_file) & current
     if layers.in_file is None:  # function.yaml was not read
-        configuration = before.with_settings_from(EMPTY_CONFIGURATION, layers.unset).with_settings_from(
-            layers.flags, flags
-        )
-        still_from_file = tuple(name for name in state.from_file if name not in flags | layers.unset)
-        return LayeredSettings(configuration, still_from_file, layers.unset, ())
-    set_by_flags = current - owned if state.from_file else frozenset[str]()
+        configuration = before.configuration.with_settings_from(EMPTY_CONFIGURATION, layers.unset)
+        configuration = configuration.with_settings_from(layers.flags, flags)
+        from_file = tuple(name for name in before.from_file if name not in flags | layers.unset)
+        return AppliedSettings(replace(spec, configuration=configuration, from_file=from_file), layers.unset)
+    in_file = replace(spec, configuration=layers.file)
+    set_by_flags = current - owned if before.from_file else frozenset[str]()
     overridden = frozenset(
         name
         for name in (layers.in_file & set_by_flags) - flags - layers.unset
-        if _value(before, name) != _value(layers.file, name)
+        if _value(before, name) != _value(in_file, name)
     )
     removed = (owned - layers.in_file - flags - _NEVER_REMOVED) | (layers.unset - layers.in_file)
-    configuration = before.with_settings_from(EMPTY_CONFIGURATION, removed).with_settings_from(
+    configuration = before.configuration.with_settings_from(EMPTY_CONFIGURATION, removed).with_settings_from(
         layers.file, layers.in_file - overridden
     )
     # Before the first function.yaml, the source of settings was not recorded. Warn now, and let the next
     # deployment decide.
-    is_first = bool(layers.in_file) and not state.from_file
+    is_first = bool(layers.in_file) and not before.from_file
     unowned = (
         current - layers.in_file - flags - layers.unset - _NEVER_REMOVED if is_first else frozenset[str]()
     )
     notes = [
         *(
-            f"{_path(name, state)} is removed because it is no longer in {FILE}"
+            f"{_path(name, before)} is removed because it is no longer in {FILE}"
             for name in sorted(removed - layers.unset)
         ),
-        *(_override_note(name, state) for name in sorted(overridden)),
+        *(_override_note(name, before) for name in sorted(overridden)),
         *(
-            f"{_path(name, state)} is set but is not in {FILE}: the next deployment will remove it unless "
+            f"{_path(name, before)} is set but is not in {FILE}: the next deployment will remove it unless "
             "the file or a flag sets it"
             for name in sorted(unowned)
         ),
     ]
-    from_file = (FILE, *sorted((layers.in_file - overridden - flags) | unowned))
-    return LayeredSettings(
-        configuration.with_settings_from(layers.flags, flags), from_file, removed, tuple(notes)
+    spec = replace(
+        spec,
+        configuration=configuration.with_settings_from(layers.flags, flags),
+        handler=before.handler if HANDLER in overridden else spec.handler,
+        from_file=(FILE, *sorted((layers.in_file - overridden - flags) | unowned)),
     )
+    return AppliedSettings(spec, removed, tuple(notes))
 
 
-def keeping_ownership(state: FunctionState, settings: LayeredSettings, layers: Layers) -> LayeredSettings:
-    """Return the settings with function.yaml still recorded as the source of those it has dropped.
-
-    If a replay test blocks the change, the function keeps these settings. They would otherwise count as set
-    by a flag, and the next deployment of the same file would not remove them.
-    """
-    dropped = (settings.gone & frozenset(state.from_file)) - layers.unset
-    return replace(settings, from_file=(*settings.from_file, *sorted(dropped)))
-
-
-def apply_to_state(state: FunctionState, settings: LayeredSettings) -> FunctionState:
-    """Return the state with the settings' sources recorded, and without a removed handler or Jobs."""
-    return replace(
-        state,
-        from_file=settings.from_file,
-        handler="" if HANDLER in settings.gone else state.handler,
-        jobs=None if JOBS in settings.gone else state.jobs,
-    )
-
-
-def notes(state: FunctionState, event: FunctionEvent) -> tuple[str, ...]:
-    """Return notes for an event's sender about the resulting settings."""
-    layers = event.layers if isinstance(event, FunctionDeploy) else None
-    before = NEW_FUNCTION_CONFIGURATION if state.is_gone else state.configuration
-    return apply_layers(state, before, layers).notes if layers else ()
-
-
-def _setting_names(configuration: Configuration, state: FunctionState) -> frozenset[str]:
+def _setting_names(spec: Spec) -> frozenset[str]:
     """Return the names of all settings that a function sets explicitly."""
-    handler = {HANDLER} if state.handler else set[str]()
-    return configuration.settings | handler | ({JOBS} if state.jobs else set())
+    handler = {HANDLER} if spec.handler else set[str]()
+    return spec.configuration.settings | handler | ({JOBS} if spec.jobs else set())
 
 
-def _value(configuration: Configuration, name: str) -> object:
+def _value(spec: Spec, name: str) -> object:
     if name.startswith(ENV_PREFIX):
-        return configuration.by_name.get(name.removeprefix(ENV_PREFIX))
-    return getattr(configuration, name, None)
+        return spec.configuration.by_name.get(name.removeprefix(ENV_PREFIX))
+    return spec.handler if name == HANDLER else getattr(spec.configuration, name, None)
 
 
-def _path(name: str, state: FunctionState) -> str:
+def _path(name: str, spec: Spec) -> str:
     """Return the path in function.yaml of a function's setting, relative to `spec`."""
-    if name == HANDLER and (state.handler or "").startswith(COMMAND_PREFIX):
+    if name == HANDLER and (spec.handler or "").startswith(COMMAND_PREFIX):
         return "runtime.command"
     return name if name.startswith(ENV_PREFIX) else _PATHS.get(name) or spellings(name)[-1]
 
 
-def _override_note(name: str, state: FunctionState) -> str:
+def _override_note(name: str, spec: Spec) -> str:
     flag = f"--unset {name.removeprefix(ENV_PREFIX)}" if name.startswith(ENV_PREFIX) else _FLAGS.get(name)
     remedy = f"; use {flag} to apply the value in the file" if flag else ""
-    return f"{_path(name, state)} was set outside {FILE} and overrides the value in the file{remedy}"
+    return f"{_path(name, spec)} was set outside {FILE} and overrides the value in the file{remedy}"

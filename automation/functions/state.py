@@ -2,7 +2,7 @@
 
 The function's stack stores the state. It holds no secrets, only the data that decisions need: deployments,
 the latest build, the time of the last event that changed the function, and recently handled events. Field
-names are part of the stored format.
+names are part of the stored format, apart from the conversions in `compat`.
 """
 
 import base64
@@ -14,11 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from automation.events.configuration import (
-    EMPTY_CONFIGURATION,
-    Configuration,
-    RolloutPolicy,
-)
+from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.job_limits import JobLimits
 from automation.events.model import (
     Commit,
@@ -31,6 +27,7 @@ from automation.events.scan_policy import Exposure, Scan
 from automation.functions.drift import Drift
 from automation.functions.plan_model import PendingApproval
 from automation.functions.replay_verdicts import Verdict
+from automation.functions.spec import EMPTY_SPEC, Spec
 from components.manifests.invocation_records import RecordSupport
 
 
@@ -66,6 +63,8 @@ class Build:
     """Name of the image to push, with its tag."""
     handler: str
     """Handler that the function's wrapper calls."""
+    spec: Spec = EMPTY_SPEC
+    """What its deployment gets."""
     serves: str = ""
     """This field and the next two are as in Deployment."""
     detection_version: int | None = None
@@ -96,11 +95,10 @@ class Build:
     source_bucket: str = ""
     """Source bucket from the event, used for retries.
 
-    This field and the next three are empty if the event did not set them.
+    This field and the next two are empty if the event did not set them.
     """
     source_prefix: str = ""
     language: str = ""
-    runtime: str = ""
     cause: str = ""
     """ID of the event that requested the build.
 
@@ -126,6 +124,11 @@ class Build:
     """Compressed size of the image in the registry in bytes, or None if unknown."""
 
     @property
+    def runtime(self) -> str:
+        """The runtime of its code. Empty if it has none, or an older version recorded the build."""
+        return self.spec.runtime or ""
+
+    @property
     def contexts(self) -> tuple[str, ...]:
         """All scheduler contexts to notify when the build ends."""
         return (*filter(None, [self.context_id]), *self.joined)
@@ -149,6 +152,11 @@ class Build:
     def is_live(self) -> bool:
         """Whether the build is queued or running."""
         return self.is_queued or self.is_running
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether it is in progress, or a retry can complete it."""
+        return self.status not in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED)
 
     def is_lost(self, now: datetime.datetime) -> bool:
         """Whether the build is recorded as running and its result is overdue."""
@@ -217,7 +225,7 @@ TOO_MANY_FAILED_CALLS: Final = "calls failed, more than"
 
 @dataclass(frozen=True, kw_only=True)
 class Deployment:
-    """One deployment of a function."""
+    """One revision of a function's history: a deployment, or the new instances of one after a restart."""
 
     image: str
     """Name of the image, with its digest if that is known."""
@@ -238,9 +246,15 @@ class Deployment:
     """ID of the event that caused the deployment."""
     restored: int = 0
     """Number of the deployment that a rollback restored, or 0 if this is not a rollback."""
+    restarts: int = 0
+    """Number of the deployment whose instances it replaces, or 0 if this is not a restart."""
     reason: str = ""
     """The reason that the sender gave, if any."""
-    configuration: Configuration = EMPTY_CONFIGURATION
+    spec: Spec = EMPTY_SPEC
+    is_abandoned: bool = False
+    """Whether it was rolled back, or replaced before it had all traffic."""
+    is_withdrawn: bool = False
+    """Whether a later change has closed its public address. That holds even if the change fails."""
     revision: str = ""
     """Name of the Knative revision. Empty if it is not ready yet or Knative reports it as failed."""
     ready_at: datetime.datetime | None = None
@@ -251,6 +265,16 @@ class Deployment:
     """Origin of the image, or None if an older version recorded the deployment."""
     architecture: str = ""
     """CPU architecture of the function's nodes. Empty means any."""
+
+    @property
+    def configuration(self) -> Configuration:
+        """The configuration that its instances have."""
+        return self.spec.configuration
+
+    @property
+    def current_spec(self) -> Spec:
+        """The spec that later changes build on."""
+        return self.spec.without_public_address() if self.is_withdrawn else self.spec
 
     @property
     def is_tagged(self) -> bool:
@@ -273,6 +297,16 @@ class Deployment:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Watch:
+    """A watch for failed invocations, which continues once the deployment's instances are replaced."""
+
+    stable: int
+    """This field and the next two are as in Rollout."""
+    stable_revision: str
+    step_at: datetime.datetime
+
+
+@dataclass(frozen=True, kw_only=True)
 class Rollout:
     """Progress of a deployment until it is ready, has all of the traffic and is no longer watched."""
 
@@ -285,6 +319,9 @@ class Rollout:
     """Number of the deployment to roll back to, or 0 if there is none."""
     stable_revision: str = ""
     """Name of the Knative revision that has the rest of the traffic. Empty if absent or unknown."""
+    is_stable_outdated: bool = False
+    """Whether the stable revision predates a restart or a change of the environment."""
+    watch: Watch | None = None
     began_at: datetime.datetime
     step_at: datetime.datetime | None = None
     """When the deployment became ready at this percentage, or None if it is not ready yet."""
@@ -295,6 +332,11 @@ class Rollout:
     def awaits_stable(self) -> bool:
         """Whether the stable revision, which gets the rest of the traffic, must start first."""
         return self.percent < 100 and not self.stable_revision
+
+    @property
+    def canary_steps(self) -> tuple[int, ...]:
+        """The current and the remaining traffic percentages below 100."""
+        return tuple(percent for percent in (self.percent, *self.steps) if 0 < percent < 100)
 
     @property
     def has_arrived(self) -> bool:
@@ -423,8 +465,6 @@ class DeletedFunction:
 
     deployment: Deployment
     """The deployment that was serving traffic."""
-    jobs: JobLimits | None = None
-    from_file: tuple[str, ...] = ()
     wary: tuple[str, ...] = ()
     strict_wrappers: tuple[str, ...] = ()
 
@@ -441,10 +481,6 @@ class FunctionState:
     """Newest deployment."""
     previous: tuple[Deployment, ...] = ()
     """Last few earlier deployments, oldest first."""
-    configuration: Configuration = EMPTY_CONFIGURATION
-    """Configuration of the newest deployment, or of the one that is being built."""
-    handler: str | None = None
-    """The handler that an event named. Empty means auto-detected, and None means not recorded."""
     rollout: Rollout | None = None
     """Rollout of the newest deployment, or None if it is complete."""
     canary: tuple[int, ...] = ()
@@ -472,10 +508,6 @@ class FunctionState:
     """The drift that the last check found, or None."""
     healed_at: datetime.datetime | None = None
     """When drift was last repaired."""
-    jobs: JobLimits | None = None
-    """Limits of Job runs, or None if Jobs are disabled."""
-    from_file: tuple[str, ...] = ()
-    """Names of the settings from its last function.yaml. Empty if none was deployed."""
     authors: tuple[Author, ...] = ()
     """Authors of the deployments and of the build in progress. Anonymous authors are omitted."""
     exposure: Exposure | None = None
@@ -502,6 +534,23 @@ class FunctionState:
     """Number of a public deployment after which an update was interrupted, see `access.is_verified`."""
     restarted: int | None = None
     """Number of the latest deployment that needed new instances although nothing else changed."""
+
+    @property
+    def spec(self) -> Spec:
+        """The latest spec: that of the build in progress, or else of the newest deployment."""
+        if self.deployment and not (self.build and self.build.is_live):
+            return self.deployment.current_spec
+        return self.build.spec if self.build else EMPTY_SPEC
+
+    @property
+    def configuration(self) -> Configuration:
+        """The configuration of the latest spec."""
+        return self.spec.configuration
+
+    @property
+    def jobs(self) -> JobLimits | None:
+        """Limits of Job runs, or None if Jobs are disabled."""
+        return self.deployment.spec.jobs if self.deployment else None
 
     @property
     def phase(self) -> Phase:
@@ -617,12 +666,18 @@ class FunctionState:
         return last if last and last.failure else None
 
     def original_number(self, deployment: Deployment) -> int:
-        """Return the original number of a restored deployment, or else the deployment's own number."""
-        restored = {earlier.number: earlier.restored for earlier in self.previous}
-        number = deployment.restored or deployment.number
-        while restored.get(number):  # Older versions recorded the restored copy, not the original.
-            number = restored[number]
+        """Return the number that a deployment had before any rollback to it, and before any restart."""
+        copies = {earlier.number: earlier.restored or earlier.restarts for earlier in self.previous}
+        number = deployment.restored or deployment.restarts or deployment.number
+        while copies.get(number):  # Older versions recorded the copy, not the original.
+            number = copies[number]
         return number
+
+    def is_newest(self, deployment: Deployment | None) -> bool:
+        """Return whether a deployment is the newest one, possibly before a restart or a rollback to it."""
+        if deployment is None or self.deployment is None:
+            return False
+        return self.original_number(deployment) == self.original_number(self.deployment)
 
     def find_handled(self, meta: EventMeta) -> HandledEvent | None:
         """Return the record of this event if it was handled and its reply is still stored."""

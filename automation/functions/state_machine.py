@@ -44,7 +44,6 @@ from automation.events.model import (
 from automation.events.scan_policy import ALLOW_ALL
 from automation.functions import (
     build_transitions,
-    compat,
     deployment_transitions,
     replies,
     rollouts,
@@ -81,7 +80,7 @@ def code_request(state: FunctionState, request: EventInput, now: datetime.dateti
     )
     if not needs_code or state.has_handled(event.meta):
         return None
-    return build_transitions.code_request(Transition(compat.remove_untested_settings(state), request, now))
+    return build_transitions.code_request(Transition(state, request, now))
 
 
 def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -> Decision:
@@ -94,7 +93,6 @@ def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -
             machine_input.event, BuildComplete | BuildFailed | FunctionRestart
         ):
             return replies.outdated(state, step.meta)
-        step = replace(step, state=compat.remove_untested_settings(state))
     handler = TRANSITIONS.get((state.phase, input_type(machine_input)))
     if handler is None:
         raise InvalidTransition(state, machine_input)

@@ -19,7 +19,7 @@ from automation.events.model import (
     FunctionRollback,
     Reply,
 )
-from automation.functions import access, setting_layers
+from automation.functions import access, spec_changes
 from automation.functions.commands import ApplyStack, Command, RemoveContexts
 from automation.functions.inputs import EventInput, Input, RolloutObserved, TrialEnded
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
@@ -288,14 +288,12 @@ class Transition:
             reply = reply.with_notes(
                 [f"this replaces the change that is waiting in replay test {replay_test.id}"]
             )
-        if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
-            state = replace(state, jobs=event.jobs)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
         handled.append(replace(self._handled(meta, reply.status), fields=reply.fields, reason=reason))
         recorded = record_handled(state, handled, self.now)
         suffix = f" ({reason})" if reason else ""
         apply = ApplyStack(message=f"{meta.type} {meta.id}: {reply.status}{suffix}")
-        reply = reply.with_notes(setting_layers.notes(self.state, event))
+        reply = reply.with_notes(spec_changes.notes(self.state, self.request))
         return Decision(
             recorded, (*earlier_commands, apply, *self._cleanup_commands(state), reply_command(meta, reply))
         )

@@ -33,6 +33,7 @@ from automation.events.model import (
 from automation.events.scan_policy import VULNERABILITIES, Exposure
 from automation.events.types import LEGACY
 from automation.functions.drift import Drift
+from automation.functions.spec import Spec
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, Phase
 from automation.outbox import cloudevents
 from automation.outbox.cloudevents import identity_fields, timestamp
@@ -253,7 +254,11 @@ def _function_events(before: FunctionState, after: FunctionState, url: str) -> I
 
 
 def _without_status(deployment: Deployment | None) -> Deployment | None:
-    return deployment and replace(deployment, revision="", ready_at=None, failure="", reason="")
+    if deployment is None:
+        return None
+    unmarked = replace(deployment, is_abandoned=False, is_withdrawn=False)
+    spec = Spec(configuration=deployment.configuration)
+    return replace(unmarked, spec=spec, revision="", ready_at=None, failure="", reason="")
 
 
 def _became_ready(before: FunctionState, after: FunctionState) -> Deployment | None:

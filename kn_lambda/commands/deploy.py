@@ -201,6 +201,7 @@ def _unset_paths(args: Namespace) -> list[str]:
         "scaling.minReplicas": args.min,
         "scaling.maxReplicas": args.max,
         "runtime.handler": args.handler,
+        "runtime.version": args.runtime,
     }
     return [
         *(f"env.{name}" for name in args.unset),
@@ -225,7 +226,7 @@ def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> 
     if args.canary:
         spec["canary"] = _parse_percentages(args.canary)
     runtime = dict(spec.get("runtime") or {})
-    if args.runtime:
+    if args.runtime and args.runtime != AUTO:
         named_runtime = args.runtime.removesuffix(".x")  # AWS writes runtimes as nodejs24.x.
         language = named_runtime.rstrip("0123456789.")
         runtime |= {"language": language, "version": named_runtime[len(language) :]}

@@ -129,6 +129,15 @@ def deployment(content="v0"):
     )
 
 
+def with_spec(holder, **fields):
+    """Return a build or a deployment with other settings, or a state whose deployment and build have them."""
+    if not isinstance(holder, FunctionState):
+        return holder and replace(holder, spec=replace(holder.spec, **fields))
+    return replace(
+        holder, **{name: with_spec(getattr(holder, name), **fields) for name in ("build", "deployment")}
+    )
+
+
 def absent():
     return FunctionState(function=FUNCTION)
 

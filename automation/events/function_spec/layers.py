@@ -10,6 +10,7 @@ _UNSETTABLE: Final = {
     "scaling.minReplicas": "min_scale",
     "scaling.maxReplicas": "max_scale",
     "runtime.handler": "handler",
+    "runtime.version": "runtime",
 }
 """The settings other than variables that flags can unset."""
 
@@ -23,6 +24,8 @@ def parse_layers(fields: Fields) -> Layers:
         parsed.settings | {name for name in ("jobs", "handler", "public") if _mentions(layer, name)}
         for parsed, layer in zip(configurations, (file, flags), strict=True)
     )
+    if section(flags, "runtime").value("version"):
+        by_flags |= {"runtime"}
     value = layers.value("unset") or []
     unset = value if isinstance(value, list) else [value]
     if invalid := [

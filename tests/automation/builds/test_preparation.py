@@ -93,7 +93,7 @@ def test_runtime_version_is_sticky(world):
         return world.start(force=True, **fields).fields["runtime"]
 
     def simulate_old_record():
-        world.record(build=replace(world.recorded.build, runtime=""))
+        world.record(build=factories.with_spec(world.recorded.build, runtime=""))
 
     assert built(language="python") == "python3.14"
     assert "takes the place" not in world.start(force=True, runtime="python3.11").message

@@ -35,7 +35,7 @@ class JobHarness:
     def __init__(self):
         self.cluster, self.clock, self.cursor = JobCluster(), Clock(), MemoryScanCursor()
         self.store = RunStore(MemoryObjects(), self.clock)
-        self.state = replace(factories.running(), jobs=JobLimits())
+        self.state = factories.with_spec(factories.running(), jobs=JobLimits())
         self.runs = self.runs_with()
         self.watcher = self.replica()
 
@@ -162,7 +162,7 @@ def test_rejects_run_when_tenant_queue_is_full(world, monkeypatch):
 
 
 def test_runs_require_jobs_and_deployment(world):
-    world.state = replace(world.state, jobs=None)
+    world.state = factories.with_spec(world.state, jobs=None)
     assert world.start("e2") is None
     world.state = replace(world.state, deployment=None)
     world.round()
@@ -202,12 +202,12 @@ def test_retry_uses_current_limits(world):
     with patch.object(world.store, "add", side_effect=UNAVAILABLE):
         world.round()
     world.run_until(**PERMANENT_FAILURE)
-    world.state, failed = replace(world.state, jobs=JobLimits(memory="3Gi")), world.run
+    world.state, failed = factories.with_spec(world.state, jobs=JobLimits(memory="3Gi")), world.run
     world.runs.retry(failed, "ada")
     world.round()
     assert (failed.state, world.run.state) == ("failed", "running")
     assert world.containers(SECOND)[0]["resources"]["limits"]["memory"] == "3Gi"
-    world.state = replace(world.state, jobs=None)
+    world.state = factories.with_spec(world.state, jobs=None)
     with pytest.raises(FunctionNotReady, match="add `jobs` to its spec"):
         world.runs.retry(world.run, "ada")
 

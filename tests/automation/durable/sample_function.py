@@ -12,6 +12,7 @@ from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
+from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionState
 from automation.runs.store import RunStore
 from runtimes.python.wrapper.durable_checks import DurableHandler
@@ -50,7 +51,7 @@ def deployment(number, configuration, revision):
     """Return a deployment whose calls may take ten seconds for each number."""
     configuration = replace(configuration, timeout_seconds=10 * number)
     about = {"image": "i", "handler": "parser.handler", "deployed_at": NOW, "revision": revision}
-    return Deployment(**about, number=number, configuration=configuration)
+    return Deployment(**about, number=number, spec=Spec(configuration=configuration))
 
 
 class SampleFunction:

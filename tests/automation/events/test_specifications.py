@@ -328,7 +328,8 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
 )
 def test_plan_lists_only_spec_changes(old, new, line):
     deployments = (
-        replace(factories.deployment(), configuration=read(one).configuration) for one in (old, new)
+        factories.with_spec(factories.deployment(), configuration=read(one).configuration)
+        for one in (old, new)
     )
     before, after = (replace(factories.running(), deployment=one) for one in deployments)
     lines = summarize_plan(before, after, after, Plan(version="", steps=()), None)

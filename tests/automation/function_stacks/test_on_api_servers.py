@@ -13,6 +13,7 @@ from automation.adapters import engine_factory
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration
 from automation.functions.program import function_program
+from automation.functions.spec import Spec
 from automation.functions.state import BuildStatus
 from automation.ports import ResourceGone
 from components.kubernetes_objects import declare
@@ -33,7 +34,7 @@ GROUPS |= {"triggers": "apis/eventing.knative.dev"}
 
 def running(variable="A"):
     configuration = Configuration(env=((variable, "1"),))
-    deployment = replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", configuration=configuration)
+    deployment = replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", spec=Spec(configuration=configuration))
     return replace(STATE, deployment=deployment)
 
 

@@ -15,8 +15,8 @@ def healthy_state(policy=None):
     """A function whose third deployment has been seen ready, and has all of the traffic."""
     world = factories.with_three_revisions()
     configuration = Configuration(rollout=policy)
-    deployment = replace(world.deployment, revision="fn-00003", ready_at=at(-50), configuration=configuration)
-    return replace(world, deployment=deployment, configuration=configuration)
+    deployment = replace(world.deployment, revision="fn-00003", ready_at=at(-50))
+    return factories.with_spec(replace(world, deployment=deployment), configuration=configuration)
 
 
 def image(state):

@@ -143,7 +143,7 @@ def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
 def test_plan_id_depends_only_on_visible_changes():
     ids = [
         id_of(),
-        id_of(after=replace(GROWN, configuration=Configuration(max_scale=9))),
+        id_of(after=factories.with_spec(GROWN, configuration=Configuration(max_scale=9))),
         id_of(after=replace(GROWN, rollout=Rollout(policy=RolloutPolicy(), percent=40, began_at=NOW))),
         id_of(before=replace(GROWN, build=factories.build("v2"))),
         id_of(before=replace(GROWN, handled=(REFUSED,))),
@@ -197,7 +197,10 @@ NEWER, ENDED = factories.build("v5", job="another"), factories.build("v4", Build
         ["traffic: revision 1 (the first revision) receives all traffic"],
     ),
     ({"after": factories.deleted()}, [DELETES]),
-    ({"after": factories.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS}"]),
+    (
+        {"after": factories.deleted(), "before": factories.with_spec(GROWN, jobs=ONE)},
+        [f"{DELETES}; {CANCELS}"],
+    ),
     ({"after": factories.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
     ({"planned": RUNS}, [CONTINUED]),
     ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [ABORTED]),

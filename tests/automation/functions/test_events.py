@@ -163,7 +163,7 @@ def test_tombstone_expires_after_a_day():
 
 
 def test_named_rollback_restores_deleted_function():
-    ran = replace(healthy_state(), jobs=JobLimits(), from_file=("jobs",))
+    ran = factories.with_spec(healthy_state(), jobs=JobLimits(), from_file=("jobs",))
     gone = Function(ran).after(delete(), delete())
     back, recreated = gone.after(rollback("3")).state, gone.after(image()).state
     assert back.deployment.runs_as(ran.deployment)

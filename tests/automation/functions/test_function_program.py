@@ -6,6 +6,7 @@ from dataclasses import replace
 from automation.events.configuration import Configuration, Durable, SecretVariable
 from automation.functions.pod_status import rejection_message, unschedulable_reason
 from automation.functions.program import build_args, function_args
+from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
 from components.manifests.function import container, environment, knative_service, pod_labels
@@ -23,7 +24,9 @@ TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", 
 
 
 def args(config=SETTINGS, **configuration):
-    return function_args(STATE, replace(DEPLOYMENT, configuration=Configuration(**configuration)), config)
+    return function_args(
+        STATE, replace(DEPLOYMENT, spec=Spec(configuration=Configuration(**configuration))), config
+    )
 
 
 def test_environment_secrets_cache_and_collector_are_applied():

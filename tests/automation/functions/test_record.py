@@ -44,7 +44,7 @@ def written(state):
     return json.loads(serialization.dumps(state))
 
 
-@cases(FULL, FAILED, replace(factories.running(), handler=""))
+@cases(FULL, FAILED, factories.with_spec(factories.running(), handler=""))
 def test_record_round_trips_as_compact_json(state):
     text = serialization.dumps(state)
     assert serialization.loads(text) == state
@@ -104,7 +104,11 @@ def test_unknown_fields_survive_updates(update):
 
 
 def test_only_full_spec_drops_unknown_settings():
-    state = read(marked(written(replace(factories.running(), configuration=Configuration(max_scale=3))), "x"))
+    state = read(
+        marked(
+            written(factories.with_spec(factories.running(), configuration=Configuration(max_scale=3))), "x"
+        )
+    )
     other = Configuration(max_scale=4)
     changed = replace(
         state, configuration=state.configuration.with_fields_from(other, frozenset({"max_scale"}))

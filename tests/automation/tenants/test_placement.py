@@ -1,7 +1,6 @@
 """`tenantPlacement`: its syntax, and the pods of functions, Jobs, replay tests and builds."""
 
 import json
-from dataclasses import replace
 
 from automation.events.job_limits import JobLimits
 from components.manifests.knative import KnativeArgs, serving
@@ -109,7 +108,7 @@ async def test_replay_test_has_the_placement_of_jobs(make_world):
 @cases((TenantSettings(), {"nodeSelector": {"host": "mine"}}), (TENANTS, fields("gvisor", "batch")))
 def test_placement_replaces_the_node_selector_of_an_earlier_deployment(tenants, expected):
     harness = JobHarness()
-    harness.state = replace(harness.state, jobs=JobLimits(node_selector=(("host", "mine"),)))
+    harness.state = factories.with_spec(harness.state, jobs=JobLimits(node_selector=(("host", "mine"),)))
     harness.runs = harness.runs_with(tenants=tenants)
     harness.start()
     harness.store.close()

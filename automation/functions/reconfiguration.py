@@ -1,0 +1,82 @@
+"""State transitions that give the running code another spec, without a build."""
+
+import contextlib
+from dataclasses import replace
+
+from automation.errors import InvalidEvent
+from automation.events.model import FunctionDeploy
+from automation.functions import access, replies, rollouts, spec_changes
+from automation.functions.replies import Decision
+from automation.functions.spec import Spec
+from automation.functions.state import Build, Deployment, FunctionState
+from automation.functions.transition import Transition
+from components.manifests.function import WEB
+
+
+def accept_change(transition: Transition, spec: Spec) -> FunctionState:
+    """Return the state with what takes effect as soon as a change arrives, whatever becomes of it.
+
+    Earlier events are outdated, a deletion is undone, and a public address that the spec lacks is closed.
+    """
+    state = replace(transition.state, desired_at=transition.time, deleted_at=None, removed=None)
+    was_public = state.deployment is not None and state.deployment.current_spec.configuration.public
+    return access.made_private(state) if was_public and not spec.configuration.public else state
+
+
+def configure(transition: Transition, event: FunctionDeploy) -> Decision:
+    """Apply an event's settings to the running code now, and to an unfinished build when that succeeds."""
+    state = transition.state
+    spec = spec_changes.apply_event(spec_changes.base_spec(state, transition.request), transition.request)
+    state = accept_change(transition, spec)
+    build = state.build and _configure_build(transition, event, state.build)
+    if state.deployment is None:
+        if build is None or not build.is_live:
+            raise InvalidEvent(
+                f"cannot configure {state.function}: it is {transition.state.phase}; send spec.source with "
+                "spec.runtime, or build it with build.start"
+            )
+        return transition.commit(replace(state, build=build), replies.configured(state.function, build))
+    state, commands = reconfigure(transition, state, spec, resolve_handler(event, spec, state.deployment))
+    # Settings that wait for a replay test reach the build when they have passed it.
+    is_held = state.trial is not None and state.trial.is_open
+    return Decision(state if is_held else replace(state, build=build), commands)
+
+
+def _configure_build(transition: Transition, event: FunctionDeploy, build: Build) -> Build:
+    if build.is_live:
+        spec = spec_changes.apply_event(build.spec, transition.request)
+        if handler := resolve_handler(event, spec, build):
+            build = replace(build, handler=handler, serves="")
+        return replace(build, spec=spec)
+    with contextlib.suppress(InvalidEvent):  # A failed attempt must not block a valid change.
+        if build.is_unfinished:
+            return replace(build, spec=spec_changes.apply_event(build.spec, transition.request))
+    return build
+
+
+def resolve_handler(event: FunctionDeploy, spec: Spec, current: Deployment | Build | None) -> str:
+    """Return the handler that an event without code leads to, or an empty string if it names none.
+
+    If it names the current web application, the handler remains a web application.
+    """
+    handler = (event.handler and spec.handler) or ""
+    if current and current.handler in (WEB + handler, WEB + handler.replace(":", ".")):
+        return current.handler
+    return WEB + handler if ":" in handler else handler
+
+
+def reconfigure(transition: Transition, state: FunctionState, spec: Spec, handler: str) -> Decision:
+    """Roll out the running image with a spec, and with a handler unless that is empty.
+
+    The event's canary steps apply if this creates a new revision.
+    """
+    running = state.deployment
+    assert running is not None
+    desired = replace(running, spec=spec, handler=handler or running.handler, is_withdrawn=False)
+    if desired.runs_as(running):  # Schedules, Jobs and rollout options apply without a new revision.
+        state = replace(state, deployment=desired)
+        is_same = desired.configuration == running.configuration
+        return transition.commit(state, replies.already_runs(state) if is_same else replies.updated(state))
+    serves = running.serves if desired.handler == running.handler else ""
+    desired = replace(desired, serves=serves, restored=0, reason=transition.reason)
+    return rollouts.roll_out(transition, state, desired, transition.canary, replies.updated)

@@ -1,0 +1,90 @@
+"""Decides which deployments need a replay test before they get traffic.
+
+`automation/replay_test_watcher.py` runs the tests.
+"""
+
+from dataclasses import replace
+
+from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
+from automation.functions.replay_verdicts import Verdict
+from automation.functions.state import Deployment, FunctionState, Trial
+from automation.functions.transition import Transition, author_of
+from automation.source.languages import DOCKERFILE
+from components import naming
+from components.manifests.function import WEB
+from components.manifests.invocation_history import HistorySettings
+
+
+def required_replay_test(
+    transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
+) -> Trial | None:
+    """Return the replay test that a deployment must pass, or None if none is requested or useful."""
+    request, running = transition.request, state.serving
+    event = request.event
+    is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
+    is_requested = (
+        state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
+    )
+    if request.passes_trial or not (is_requested or request.differing_calls is not None):
+        return None
+    if running is None or not may_differ(running, candidate):
+        return None
+    reason = replay_test_unsupported_reason(state.function, running, candidate)
+    return Trial(
+        id=naming.digest(str(state.function), event.meta.source, event.meta.id),
+        candidate=replace(candidate, cause=transition.cause),
+        beside=running.number,
+        began_at=transition.now,
+        is_asked=is_requested,
+        is_built=is_built,
+        differing_calls=request.differing_calls,
+        canary=canary,
+        author=author_of(state, request),
+        verdict=Verdict(unjudged=reason) if reason else None,
+    )
+
+
+def may_differ(running: Deployment, candidate: Deployment) -> bool:
+    """Whether a deployment may respond differently in a replay test. Scale and Secrets do not count."""
+    before, after = (
+        (deployment.image, deployment.handler, deployment.configuration.env)
+        for deployment in (running, candidate)
+    )
+    return before != after
+
+
+def replay_test_loss_reason(before: FunctionState, after: FunctionState, environment: HistorySettings) -> str:
+    """Return why a change makes replay tests impossible for a function, or an empty string.
+
+    `environment` is the environment's invocation history settings.
+    """
+    old, new = before.deployment, after.deployment
+    if old is None or new is None or before.serving is None:
+        return ""
+    history_before, history_after = (
+        (deployment.configuration.calls or HistorySettings()).within(environment) for deployment in (old, new)
+    )
+    if history_before.off or replay_test_unsupported_reason(before.function, old, before.serving):
+        return ""
+    if history_after.off:
+        return "its invocation history is deleted"
+    if not set(history_after.mask) <= set(history_before.mask):
+        return "a new mask deletes the data in its invocation history"
+    if history_before.requests and not history_after.requests:
+        return "its outgoing requests are no longer recorded"
+    return replay_test_unsupported_reason(before.function, new)
+
+
+def replay_test_unsupported_reason(function: FunctionId, *deployments: Deployment) -> str:
+    """Return why replay tests do not support these deployments, or an empty string."""
+    for deployment in deployments:
+        if deployment.configuration.durable:
+            return (
+                "replay tests do not support durable functions; use `kn-lambda runs check "
+                f"{function}` to replay their runs"
+            )
+        if deployment.configuration.http or deployment.handler.startswith(WEB):
+            return "replay tests do not support web functions"
+        if deployment.handler == DOCKERFILE.manifest:
+            return "replay tests do not support custom servers"
+    return ""

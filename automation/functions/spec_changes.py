@@ -1,0 +1,101 @@
+"""Computes the spec that an event asks for: what it builds on, what it changes, and whether that is valid."""
+
+from dataclasses import replace
+from typing import Final
+
+from automation.errors import InvalidEvent
+from automation.events.configuration import (
+    MIXED_EVENT_CONFIGURATION,
+    NEW_FUNCTION_CONFIGURATION,
+    PAYLOAD_FORMAT_1,
+)
+from automation.events.model import BuildStart, FunctionDeploy
+from automation.functions import setting_layers
+from automation.functions.inputs import EventInput, PreparedBuild
+from automation.functions.spec import Spec
+from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
+from components.manifests.function_variables import RESERVED_IF_DURABLE, reserved_name_message
+
+_NEW_FUNCTION_SPEC: Final = Spec(configuration=NEW_FUNCTION_CONFIGURATION, runtime="")
+
+
+def select_base(state: FunctionState, request: EventInput) -> Build | Deployment | None:
+    """Return the build or deployment that an event builds on, or None for a new function.
+
+    That is the newest deployment, or the build in progress if that needs no replay test. An attempt that has
+    failed, was cancelled or is blocked counts only for its own retry, or if there is no deployment yet.
+    """
+    event, build, running = request.event, state.build, state.deployment
+    if build is None or running is None:
+        return running or build
+    if isinstance(event, BuildStart) and event.retry:
+        return _select_retried(state, event, build, running)
+    has_code = not isinstance(event, FunctionDeploy) or event.has_source
+    is_untested = state.build_needs_replay_test or request.differing_calls is not None
+    return build if build.is_live and has_code and not is_untested else running
+
+
+def _select_retried(
+    state: FunctionState, event: BuildStart, build: Build, running: Deployment
+) -> Build | Deployment:
+    """Return what a retry repeats. If later changes have replaced that, their settings stay."""
+    if event.revision and (rebuilt := state.find_deployment(event.revision)):
+        return rebuilt
+    if state.trial and state.trial.is_open and state.trial.is_built:
+        return state.trial.candidate
+    is_replaced = build.status is BuildStatus.CANCELLED and running.deployed_at > (
+        build.completed_at or build.requested_at
+    )
+    return build if build.is_unfinished and not is_replaced else running
+
+
+def base_spec(state: FunctionState, request: EventInput) -> Spec:
+    """Return the spec that an event builds on."""
+    base = select_base(state, request)
+    if base is None:
+        return _initial_spec(request.build)
+    return base.current_spec if isinstance(base, Deployment) else base.spec
+
+
+def _initial_spec(build: PreparedBuild | None) -> Spec:
+    """Return a new function's defaults, which depend on its code."""
+    if build is None:
+        return _NEW_FUNCTION_SPEC
+    configuration = MIXED_EVENT_CONFIGURATION if build.reads_envelope else NEW_FUNCTION_CONFIGURATION
+    if build.reads_payload_format_1:
+        configuration = replace(configuration, env=(*configuration.env, PAYLOAD_FORMAT_1))
+    if build.is_aws_lambda:
+        configuration = replace(configuration, default_concurrency=1)
+    return replace(_NEW_FUNCTION_SPEC, configuration=configuration)
+
+
+def apply_event(base: Spec, request: EventInput) -> Spec:
+    """Return the spec with an event's settings. Only `function.deploy` and its aliases have any.
+
+    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or if the storage cannot
+    hold the runs of a function that becomes durable.
+    """
+    event = request.event
+    if not isinstance(event, FunctionDeploy):
+        return base
+    spec = setting_layers.apply_settings(base, event).spec
+    configuration = spec.configuration
+    if not configuration.durable:
+        return spec
+    if reserved := configuration.variables & RESERVED_IF_DURABLE:
+        raise InvalidEvent(f"spec.env: {reserved_name_message(min(reserved))}")
+    if configuration.http or configuration.public:
+        raise InvalidEvent(
+            "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"
+        )
+    if request.not_durable and not base.configuration.durable:
+        raise InvalidEvent(f"spec.durable: {request.not_durable}")
+    return spec
+
+
+def notes(state: FunctionState, request: EventInput) -> tuple[str, ...]:
+    """Return notes for an event's sender about the resulting settings."""
+    event = request.event
+    if not (isinstance(event, FunctionDeploy) and event.layers):
+        return ()
+    return setting_layers.apply_settings(base_spec(state, request), event).notes
