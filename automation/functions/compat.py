@@ -1,11 +1,12 @@
 """Converts between a function's state and the layout of its record, which earlier releases also use.
 
-Releases up to 0.2.0 store the latest settings on the function itself, and a deployment's `configuration`
-outside its `spec`. Those fields are still written, so that an older replica works during a rolling update.
+Earlier releases store the latest settings on the function itself, and only a `configuration` with each
+deployment. Those fields are still written, so that an older replica works during a rolling update. Everything
+else that specs and restarts need is in one field of the record, `additions`, because release 0.1.0 rejects
+unknown fields at any deeper level.
 
-Such a replica keeps the fields that it does not know, but it does not update them, and it copies them into
-new deployments. Stamps reveal that. A field whose stamp does not match is ignored, and is inferred as for a
-record of an earlier release.
+An older replica drops that field, or keeps it without updating it. An addition therefore counts only for the
+object whose key and checksum it has. What is missing is inferred, as for a record of an earlier release.
 
 The serializer calls this module, so it cannot be in `automation.compat`. Old wordings of stored messages are
 in `compat_texts` and `compat_plan_lines`, which the state's own types import.
@@ -14,6 +15,7 @@ in `compat_texts` and `compat_plan_lines`, which the state's own types import.
 import itertools
 import json
 import zlib
+from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.events.configuration import ENV_PREFIX
@@ -25,65 +27,88 @@ _SPEC_FIELDS: Final = ("handler", "jobs", "from_file")
 _CODE_FIELDS: Final = ("runtime", "is_runtime_from_flag")
 """The fields of a spec that stay true as long as the code is the same."""
 _MARKS: Final = ("restarts", "is_abandoned", "is_withdrawn")
-"""The fields of a deployment that are not true of a copy with another number."""
-_STAMP: Final = "stamp"
+_ROLLOUT_FIELDS: Final = ("is_stable_outdated", "watch")
 _LIVE: Final = ("queued", "running")
 _UNFINISHED: Final = (*_LIVE, "failed", "cancelled")
 
 
 def write_record(record: Json, latest_spec: Json) -> None:
-    """Add the fields that earlier releases read to a record."""
+    """Convert a state's fields to the stored layout."""
     record |= _pick(latest_spec, "configuration", *_SPEC_FIELDS)
-    record[_STAMP] = _checksum(record, *_SPEC_FIELDS)
-    if (build := record.get("build")) and build["spec"].get("runtime"):
-        build["runtime"] = build["spec"]["runtime"]
+    additions: Json = {"checksum": _checksum(record, *_SPEC_FIELDS), "deployments": []}
+    record["additions"] = additions
+    if build := record.get("build"):
+        additions["build"] = {"key": build["job_name"], "spec": (spec := build.pop("spec"))}
+        build |= {"runtime": spec["runtime"]} if spec.get("runtime") else {}
+    if rollout := record.get("rollout"):
+        additions["rollout"] = {"key": _newest_number(record), **_take(rollout, *_ROLLOUT_FIELDS)}
     if removed := record.get("removed"):
         removed |= _pick(removed["deployment"]["spec"], "jobs", "from_file")
-    for deployment in (*_history(record), *_other_deployments(record)):
-        deployment |= _take(deployment["spec"], "configuration")
-        deployment[_STAMP] = [deployment["number"], _deployment_checksum(deployment)]
+    for key, deployment in _deployments(record):
+        spec, marks = deployment.pop("spec"), _take(deployment, *_MARKS)
+        deployment |= _take(spec, "configuration")
+        addition = {"key": key, "checksum": _deployment_checksum(deployment), "spec": spec}
+        additions["deployments"].append(addition | {name: mark for name, mark in marks.items() if mark})
 
 
 def read_record(record: Json) -> None:
-    """Move the settings in a record of any release to the specs of its build and deployments."""
-    is_changed = record.pop(_STAMP, None) != _checksum(record, *_SPEC_FIELDS)
+    """Convert a record of any release to a state's fields."""
+    additions = record.pop("additions", {})
+    is_changed = additions.get("checksum") != _checksum(record, *_SPEC_FIELDS)
     latest = _take(record, "configuration", *_SPEC_FIELDS)
     build, newest = record.get("build", {}), record.get("deployment", {})
     is_building = build.get("status") in _LIVE
     if build:
-        _read_build(build, latest, is_latest=is_building or not newest, is_changed=is_changed)
-
-    _infer_marks(record)
+        _read_build(build, additions.get("build", {}), latest, is_changed=is_changed)
+        if is_building or not newest:
+            build["spec"]["configuration"] = latest.get("configuration", {})
+    if "rollout" in record and additions.get("rollout", {}).get("key") == _newest_number(record):
+        record["rollout"] |= _pick(additions["rollout"], *_ROLLOUT_FIELDS)
     if removed := record.get("removed"):
         latest = _take(removed, "jobs", "from_file") | _pick(removed["deployment"], "configuration")
-    for deployment in (*_history(record), *_other_deployments(record)):
-        _, checksum = deployment.pop(_STAMP, (None, None))
-        is_outdated = deployment is newest and is_changed and not is_building
-        if is_outdated or checksum != _deployment_checksum(deployment):
-            deployment["spec"] = _infer_spec(deployment, latest, record)
-        deployment["spec"] |= _take(deployment, "configuration")
+
+    added = additions.get("deployments", [])
+    _read_marks(record, {addition["key"]: addition for addition in added})
+    for key, deployment in _deployments(record):
+        spec = _find_spec(added, key, _deployment_checksum(deployment))
+        if spec is None or (deployment is newest and is_changed and not is_building):
+            spec = _infer_spec(deployment, latest, record)
+        deployment["spec"] = spec | _take(deployment, "configuration")
 
     if newest and "public" in newest["spec"].get("configuration", {}):
         is_private = "public" not in latest.get("configuration", {})
         newest["is_withdrawn"] = is_private or (is_building and newest.get("is_withdrawn", False))
 
 
+def _newest_number(record: Json) -> int:
+    return int(record.get("deployment", {}).get("number", 0))
+
+
 def _history(record: Json) -> list[Json]:
     return [*record.get("previous", ()), *filter(None, [record.get("deployment")])]
 
 
-def _other_deployments(record: Json) -> list[Json]:
-    holders = (("trial", "candidate"), ("removed", "deployment"))
-    return [record[holder][name] for holder, name in holders if holder in record]
+def _deployments(record: Json) -> Iterator[tuple[int | str, Json]]:
+    """Yield all deployments in a record, each with the key of its addition."""
+    yield from ((deployment.get("number", 0), deployment) for deployment in _history(record))
+    for holder, name in (("trial", "candidate"), ("removed", "deployment")):
+        if holder in record:
+            yield holder, record[holder][name]
 
 
-def _read_build(build: Json, latest: Json, *, is_latest: bool, is_changed: bool) -> None:
-    """Give a build the settings that an earlier release has stored on the function."""
+def _read_build(build: Json, addition: Json, latest: Json, *, is_changed: bool) -> None:
+    """Give a build its spec. An earlier release has stored that on the function."""
     runtime = build.pop("runtime", "")
-    if "spec" not in build or (is_changed and build["status"] in _UNFINISHED):
-        build["spec"] = {"runtime": runtime, **_pick(build.get("spec", {}), *_CODE_FIELDS), **latest}
-    elif is_latest:
-        build["spec"]["configuration"] = latest.get("configuration", {})
+    spec = addition["spec"] if addition.get("key") == build["job_name"] else {}
+    is_current = spec and not (is_changed and build["status"] in _UNFINISHED)
+    build["spec"] = spec if is_current else {"runtime": runtime, **_pick(spec, *_CODE_FIELDS), **latest}
+
+
+def _find_spec(additions: list[Json], key: int | str, checksum: int) -> Json | None:
+    """Return a deployment's own spec, or else that of a deployment which an older replica has copied."""
+    alike = [addition for addition in additions if addition["checksum"] == checksum]
+    own = [addition for addition in alike if addition["key"] == key]
+    return (own or alike)[-1]["spec"] if alike else None
 
 
 def _infer_spec(deployment: Json, latest: Json, record: Json) -> Json:
@@ -92,10 +117,13 @@ def _infer_spec(deployment: Json, latest: Json, record: Json) -> Json:
     A setting that the function no longer has counts as part of function.yaml. The next deployment after a
     rollback then removes it again, so that a public address does not stay open by accident.
     """
-    build = record.get("build", {})
-    is_same_code = build and deployment.get("content_hash") == build["content_hash"]
-    spec = _pick(build["spec"] if is_same_code else deployment.get("spec", {}), *_CODE_FIELDS)
-    spec |= _pick(latest, "jobs")
+    others = (record.get("build", {}), *_history(record))
+    same_code = (
+        other["spec"]
+        for other in others
+        if "spec" in other and other.get("content_hash") == deployment.get("content_hash")
+    )
+    spec = _pick(next(same_code, {}), *_CODE_FIELDS) | _pick(latest, "jobs")
     if deployment["handler"] == _last_attempt(record).get("handler"):
         spec |= _pick(latest, "handler")
     if from_file := latest.get("from_file"):
@@ -119,13 +147,14 @@ def _setting_names(holder: Json) -> set[str]:
     return {*configuration, *(ENV_PREFIX + name for name in literals + secrets)} - {"env", "secrets"}
 
 
-def _infer_marks(record: Json) -> None:
-    """Mark what the deployments of an earlier release have restarted or abandoned."""
-    history, stable = _history(record), record.get("rollout", {}).get("stable")
-    for earlier, deployment in itertools.pairwise([{}, *history]):
-        if deployment.get(_STAMP, [None])[0] == deployment.get("number", 0):
+def _read_marks(record: Json, additions: dict[int | str, Json]) -> None:
+    """Mark restarts and abandoned deployments. For those of an earlier release, the history tells."""
+    for key, deployment in _deployments(record):
+        deployment |= _pick(additions.get(key, {}), *_MARKS)
+    stable = record.get("rollout", {}).get("stable")
+    for earlier, deployment in itertools.pairwise(_history(record)):
+        if deployment.get("number", 0) in additions:
             continue
-        _take(deployment, *_MARKS)
         original = earlier.get("restarts") or earlier.get("restored") or earlier.get("number", 0)
         restored = deployment.get("restored")
         if not restored and _deployment_checksum(earlier) == _deployment_checksum(deployment):

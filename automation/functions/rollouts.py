@@ -380,7 +380,7 @@ def observe(transition: Transition) -> Decision:
     if rollout is not None and rollout.awaits_stable:
         return _apply_if_changed(state, _observe_stable_restart(state, rollout, observation, transition.now))
     if observation.ready:
-        ready_at = deployment.ready_at or transition.now
+        ready_at = (deployment.ready_at if deployment.revision else None) or transition.now
         deployment = replace(deployment, revision=observation.revision, ready_at=ready_at)
     after = replace(state, deployment=deployment)
     if observation.ready and access.needs_probe(state):

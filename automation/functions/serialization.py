@@ -26,7 +26,7 @@ VERSION: Final = 1
 _TOP_LEVEL_APPROVAL_FIELDS: Final[dict[str, Any]] = {"by": "", "senders": (), "summary": ()}
 """Pending approval fields that are stored outside `parked`, where older replicas reject unknown fields."""
 
-_SPEC_HOLDERS: Final = ("build", "deployment", "previous", "trial", "removed")
+_CONVERTED_FIELDS: Final = ("build", "deployment", "previous", "rollout", "trial", "removed")
 """The fields whose stored layout differs from their types. See `compat`."""
 
 RECORD: Final = "record"
@@ -50,7 +50,7 @@ def dumps(state: FunctionState) -> str:
         **_fields(state),
         **{name: value for name, value in approval_fields.items() if value},
     }
-    data |= {name: json.loads(_encode(data[name])) for name in _SPEC_HOLDERS if name in data}
+    data |= {name: json.loads(_encode(data[name])) for name in _CONVERTED_FIELDS if name in data}
     compat.write_record(data, json.loads(_encode(state.spec)))
     return _encode(data)
 

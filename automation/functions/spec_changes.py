@@ -82,7 +82,7 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
     configuration = spec.configuration
     if not configuration.durable:
         return spec
-    if reserved := configuration.variables & RESERVED_IF_DURABLE:
+    if reserved := event.configuration.variables & RESERVED_IF_DURABLE:
         raise InvalidEvent(f"spec.env: {reserved_name_message(min(reserved))}")
     if configuration.http or configuration.public:
         raise InvalidEvent(

@@ -17,7 +17,7 @@ from automation.functions.state import FunctionState
 from automation.functions.status import deployment_outcome, status_of
 from components import naming
 from components.settings.functions import FunctionSettings
-from tests.automation.factories import NOW
+from tests.automation.factories import NOW, build, with_spec
 from tests.automation.tables import cases
 from tests.public_addresses import SELF_CHECK, certificate, certificate_request, challenge, domain_mapping
 
@@ -161,7 +161,7 @@ async def test_tolerates_unreadable_objects(world):
     (LONG, f"{'a' * 47}.com", "shorten", "set a shorter functionDomain"),
 )
 def test_new_host_must_fit_certificate(function, domain, long_hosts, error):
-    state = FunctionState(function=function, configuration=PUBLIC)
+    state = FunctionState(function=function, build=with_spec(build(), configuration=PUBLIC))
     errors = check_host_length(state, FunctionSettings(domain=domain, long_hosts=long_hosts))
     assert [bool(re.search(error, one)) for one in errors] == [True] * bool(error)
 

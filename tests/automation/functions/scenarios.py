@@ -11,7 +11,7 @@ from functools import reduce
 from itertools import pairwise
 
 from automation.events.configuration import Configuration
-from automation.events.model import FunctionPromote
+from automation.events.model import FunctionPromote, FunctionRestart
 from automation.functions import serialization
 from automation.functions.commands import ApplyStack
 from automation.functions.description import describe
@@ -71,7 +71,10 @@ class Function:
         machine_input = self._request(step, environment) if is_event else step
         state, commands = decide(self.state, machine_input, at(self.seconds))
         _assert_invariants(state)
-        assert len(state.previous) <= 10 or environment.get("awaited"), "only runs keep more revisions"
+        deployments = [one for one in state.previous if not one.restarts]
+        assert len(deployments) <= 11 or environment.get("awaited"), (
+            "only runs keep more than ten and the stable one"
+        )
         if is_event:
             assert state == self.state or ApplyStack in map(type, commands), "what changes is applied"
             assert commands[-1].reply.fields["event_id"] == machine_input.event.meta.id
@@ -146,6 +149,11 @@ def rollback(revision=None, sent=None):
     return factories.rollback("", revision, _time(sent))
 
 
+def restart():
+    meta = factories.meta("", type="io.knative.lambda.command.function.deploy")
+    return FunctionRestart(meta=meta, function=factories.FUNCTION)
+
+
 def cancel(sent=None, **fields):
     return factories.cancel("", _time(sent), **fields)
 
@@ -190,4 +198,4 @@ def runs(content, **fields):
 
 def breaks(content):
     """Deploys an image with this content, which crashes for a minute and is rolled back."""
-    return [runs(content)[0], lambda now: crashing(now.seconds + 60, since=now.seconds), ready()]
+    return [runs(content)[0], lambda now: crashing(now.seconds + 60, since=now.seconds), ready(), ready()]

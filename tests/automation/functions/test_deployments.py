@@ -6,6 +6,7 @@ from automation.events.configuration import Configuration, Durable, FailureLimit
 from automation.events.model import Commit, Sender
 from automation.events.parser import parse
 from automation.functions import replies, setting_layers
+from automation.functions.spec import Spec
 from automation.functions.state import BuildStatus
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation import factories
@@ -143,25 +144,24 @@ def test_handler_event_defaults_to_data_and_persists(before, steps, variables):
     not_durable=(None, "a", (), False),
 )
 def test_old_durable_wrapper_is_flagged(durable, content, wary, deceivable):
-    deployment = replace(
-        factories.deployment(), content_hash=content, configuration=Configuration(durable=durable)
-    )
+    spec = Spec(configuration=Configuration(durable=durable))
+    deployment = replace(factories.deployment(), content_hash=content, spec=spec)
     assert replace(factories.running(), deployment=deployment, wary=wary).has_forgeable_history is deceivable
 
 
 # function.yaml and flags.
 
 
-def deployed(state, file=None, flags=None, unset=()):
-    """Returns the function's state after `kn-lambda deploy`, and the notes."""
+def deployed(spec, file=None, flags=None, unset=()):
+    """Returns the function's spec after `kn-lambda deploy`, and the notes."""
     layers = {"flags": flags or {}, "unset": list(unset), **({} if file is None else {"file": file})}
-    data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": layers}
+    merged = (file or {}) | (flags or {}) | {"source": {"type": "s3", "s3": {"key": "code.zip"}}}
+    data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": merged, "layers": layers}
     attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.service.update"}
-    event = parse(attributes, data, correlation_id="c", traceparent=None)
-    merged = setting_layers.apply_layers(state, state.configuration, event.layers)
-    return replace(
-        setting_layers.apply_to_state(state, merged), configuration=merged.configuration
-    ), merged.notes
+    applied = setting_layers.apply_settings(
+        spec, parse(attributes, data, correlation_id="c", traceparent=None)
+    )
+    return replace(applied.spec, runtime=applied.runtime or spec.runtime), applied.notes
 
 
 A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
@@ -177,31 +177,31 @@ A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
     flags_one_by_one=([({}, A1), ({}, B2)], {"A": "1", "B": "2"}),
 )
 def test_variables_follow_file_and_flags(deployments, variables):
-    state = factories.absent()
+    spec = Spec()
     for arguments in deployments:
-        state, _ = deployed(state, *arguments)
-    assert dict(state.configuration.env) == variables
+        spec, _ = deployed(spec, *arguments)
+    assert dict(spec.configuration.env) == variables
 
 
 @cases(
-    ({"schedules": [{"name": "daily", "schedule": "@daily"}]}, {}, "schedules"),
-    ({"timeoutSeconds": 20}, {}, "timeoutSeconds"),
-    ({"on": [{"type": "order.paid"}]}, {}, "on"),
-    ({"scaling": {"minReplicas": 2}}, {}, "scaling.minReplicas"),
-    ({"resources": {"limits": {"memory": "64Mi"}}}, {}, "resources.limits.memory"),
-    ({"durable": {"retentionDays": 3}}, {}, "durable"),
-    ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
-    ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
-    ({"runtime": {"command": "serve"}}, {"handler": "web: serve"}, "runtime.command"),
+    ({"schedules": [{"name": "daily", "schedule": "@daily"}]}, "schedules"),
+    ({"timeoutSeconds": 20}, "timeoutSeconds"),
+    ({"on": [{"type": "order.paid"}]}, "on"),
+    ({"scaling": {"minReplicas": 2}}, "scaling.minReplicas"),
+    ({"resources": {"limits": {"memory": "64Mi"}}}, "resources.limits.memory"),
+    ({"durable": {"retentionDays": 3}}, "durable"),
+    ({"jobs": {"tries": 1}}, "jobs"),
+    ({"runtime": {"handler": "app.start"}}, "runtime.handler"),
+    ({"runtime": {"command": "serve"}}, "runtime.command"),
 )
-def test_section_removed_from_file_is_reported(file, set_by_the_event, gone):
-    after, notes = deployed(replace(deployed(factories.absent(), file)[0], **set_by_the_event), {})
+def test_section_removed_from_file_is_reported(file, gone):
+    after, notes = deployed(deployed(Spec(), file)[0], {})
     assert (after.configuration, after.jobs, after.handler or "") == (Configuration(), None, "")
     assert f"{gone} is removed because it is no longer in function.yaml" in notes
 
 
 def test_first_file_only_warns_about_removals():
-    first, notes = deployed(RUNNING.after(configure(env=(("A", "1"),), timeout_seconds=9)).state, B2)
+    first, notes = deployed(RUNNING.after(configure(env=(("A", "1"),), timeout_seconds=9)).state.spec, B2)
     assert [note.partition(" is set")[0] for note in notes] == ["env.A", "timeoutSeconds"]
     assert first.configuration == Configuration(env=(("A", "1"), ("B", "2")), timeout_seconds=9)
     assert deployed(first, B2)[0].configuration == Configuration(env=(("B", "2"),))
@@ -209,11 +209,30 @@ def test_first_file_only_warns_about_removals():
 
 def test_flag_override_note_explains_reset():
     two, three = ({"scaling": {"minReplicas": number}} for number in (2, 3))
-    after, (note,) = deployed(deployed(factories.absent(), {}, three)[0], two)
+    after, (note,) = deployed(deployed(Spec(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
     assert note.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
     assert note.endswith("the value in the file; use --min auto to apply the value in the file")
     assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
+
+
+@cases(
+    ("handler", "runtime.handler", "--handler", {"handler": "a.flag"}, {"handler": "a.file"}),
+    (
+        "runtime",
+        "runtime.version",
+        "--runtime",
+        *({"language": "python", "version": one} for one in ("3.11", "3.12")),
+    ),
+)
+def test_runtime_flags_override_file_until_reset(name, path, flag, by_flag, in_file):
+    flags, file = {"runtime": by_flag}, {"runtime": in_file}
+    flagged, from_file = deployed(Spec(), {}, flags)[0], deployed(Spec(), file)[0]
+    after, (note,) = deployed(flagged, file)
+    assert getattr(after, name) == getattr(flagged, name) != getattr(from_file, name)
+    assert note.startswith(f"{path} was set outside function.yaml")
+    assert f"use {flag} auto" in note
+    assert deployed(after, file, {}, [path]) == (from_file, ())
 
 
 # Authors and reasons.
@@ -292,7 +311,7 @@ def test_rollback_restores_selected_revision(before, named, meant):
     assert (after.revision.number, after.revision.restored) == (number, meant)
     assert (after.reply.fields["restored"], after.revision.cause) == (meant, after.reply.fields["event_id"])
     assert after.revision.runs_as(before.state.find_deployment(meant))
-    assert after.state.previous == before.state.deployments
+    assert [one.number for one in after.state.previous] == [one.number for one in before.state.deployments]
     assert f"is being rolled back to revision {meant} as revision {number}" in after.reply.message
 
 
@@ -300,7 +319,9 @@ def test_retains_ten_revisions_plus_durable_ones():
     twelve = [rollback(str(number)) for number in range(2, 14)]
     needed = GROWN.after(twelve, awaited=frozenset({2, 3}))
     later = needed.after(rollback("14"), awaited=frozenset({3}))
-    assert [revision.number for revision in GROWN.after(twelve).state.previous] == [*range(5, 15)]
+    assert [revision.number for revision in GROWN.after(twelve).state.previous] == [3, *range(5, 15)], (
+        "3 is stable"
+    )
     assert [revision.number for revision in needed.state.previous] == [2, 3, *range(5, 15)]
     assert [revision.number for revision in later.state.previous] == [3, *range(6, 16)]
 
@@ -311,3 +332,9 @@ def test_aborted_revision_keeps_durable_revisions():
     ten_more = [runs(f"v{number}") for number in range(1, 11)]
     after = durable.after(ten_more, breaks("v11"), awaited=frozenset({1}))
     assert [revision.number for revision in after.state.previous] == [*range(1, 13)]
+
+
+def test_default_rollback_skips_abandoned_revision():
+    function = TWO.after(runs("v3"), BACK, runs("v2", force=True))
+    assert [one["revision"] for one in function.described["revisions"] if one["abandoned"]] == [3]
+    assert function.after(rollback()).revision.restored == 1

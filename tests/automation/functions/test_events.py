@@ -167,8 +167,13 @@ def test_named_rollback_restores_deleted_function():
     gone = Function(ran).after(delete(), delete())
     back, recreated = gone.after(rollback("3")).state, gone.after(image()).state
     assert back.deployment.runs_as(ran.deployment)
-    assert (back.jobs, back.from_file, back.removed, back.deleted_at) == (ran.jobs, ("jobs",), None, None)
-    assert (recreated.jobs, recreated.from_file, recreated.removed) == (None, (), None)
+    assert (back.jobs, back.spec.from_file, back.removed, back.deleted_at) == (
+        ran.jobs,
+        ("jobs",),
+        None,
+        None,
+    )
+    assert (recreated.jobs, recreated.spec.from_file, recreated.removed) == (None, (), None)
     for revision in (None, "2"):
         with expect_error("roll back to revision 3 to restore it"):
             gone.after(rollback(revision))

@@ -87,16 +87,30 @@ def marked(data, mark):
     }
 
 
+def as_newer(state, mark):
+    """Return a state's record with a further field in each object, and with checksums that cover them."""
+    record = written(state)
+    additions = record.pop("additions")
+    return written(read(marked(record, mark) | {"additions": additions}))
+
+
 @cases(None, False, 0, "", "text", [], {}, [1, [None]], {"added": {"": True}})
 def test_unknown_fields_round_trip(mark):
-    newer = marked(written(FULL), mark)
+    newer = as_newer(FULL, mark)
+    assert released(newer) == marked(released(written(FULL)), mark)
+    for holder in (newer["additions"]["build"], *newer["additions"]["deployments"]):
+        holder["spec"]["added"] = mark
     assert written(read(newer)) == newer
+
+
+def released(record):
+    return {name: value for name, value in record.items() if name != "additions"}
 
 
 @cases(scenarios.start(), scenarios.built(), scenarios.cancel(), scenarios.rollback(), scenarios.ready())
 def test_unknown_fields_survive_updates(update):
     state = replace(factories.with_three_revisions(), build=factories.build())
-    plain, newer = (Function(one).after(update) for one in (state, read(marked(written(state), "x"))))
+    plain, newer = (Function(one).after(update) for one in (state, read(as_newer(state, "x"))))
     stored = written(newer.state)
     assert {one["added"] for one in (stored, stored["build"], *stored["previous"])} == {"x"}
     known = json.loads(json.dumps(stored), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
@@ -105,13 +119,12 @@ def test_unknown_fields_survive_updates(update):
 
 def test_only_full_spec_drops_unknown_settings():
     state = read(
-        marked(
-            written(factories.with_spec(factories.running(), configuration=Configuration(max_scale=3))), "x"
-        )
+        as_newer(factories.with_spec(factories.running(), configuration=Configuration(max_scale=3)), "x")
     )
     other = Configuration(max_scale=4)
-    changed = replace(
-        state, configuration=state.configuration.with_fields_from(other, frozenset({"max_scale"}))
-    )
-    assert written(changed)["configuration"] == {"max_scale": 4, "added": "x"}
+    changed = state.configuration.with_fields_from(other, frozenset({"max_scale"}))
+    assert written(factories.with_spec(state, configuration=changed))["configuration"] == {
+        "max_scale": 4,
+        "added": "x",
+    }
     assert state.configuration.with_fields_from(other, ALL_FIELDS) == other

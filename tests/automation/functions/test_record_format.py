@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import get_args, get_type_hints
 
 from automation.functions.state import FunctionState
+from tests.automation.functions.test_record import FREE_FORM_FIELDS, FULL, written
 
 PINNED = Path(__file__).with_name("record_format.txt")
 
@@ -23,13 +24,24 @@ def stored_names(annotation, path):
         yield from (f"{path} = {member.value}" for member in annotation)
 
 
-def test_released_names_still_exist():
-    missing = set(PINNED.read_text().splitlines()) - set(stored_names(FunctionState, "record"))
+def written_names(data, path):
+    """Yield the path of each field in a record."""
+    if isinstance(data, list):
+        for item in data:
+            yield from written_names(item, path)
+    elif isinstance(data, dict) and path.rpartition(".")[2] not in FREE_FORM_FIELDS:
+        for name, value in data.items():
+            yield f"{path}.{name}"
+            yield from written_names(value, f"{path}.{name}")
 
-    assert missing == set()
+
+ENUM_VALUES = {name for name in stored_names(FunctionState, "record") if " = " in name}
+NAMES = {*written_names(written(FULL), "record"), *ENUM_VALUES}
+
+
+def test_released_names_still_exist():
+    assert set(PINNED.read_text().splitlines()) - NAMES == set()
 
 
 def test_new_names_are_pinned():
-    unpinned = set(stored_names(FunctionState, "record")) - set(PINNED.read_text().splitlines())
-
-    assert unpinned == set(), f"add these lines to {PINNED.name}"
+    assert NAMES - set(PINNED.read_text().splitlines()) == set(), f"add these lines to {PINNED.name}"

@@ -51,7 +51,9 @@ def calls(count, failures):
     on_from_that_share=(STEPS, [ready(5), 6, promote(30), ready(66)], (50, THIRD)),
     promoted_before_it_is_ready=(STEPS, [promote()], (100, THIRD)),
     promoted_and_then_ready=(STEPS, [promote(), ready(5)], None),
-    replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (10, THIRD)),
+    replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (0, THIRD)),
+    and_that_is_ready=(STEPS, [ready(5), ANOTHER, ready(9)], (10, THIRD)),
+    and_promoted_while_it_starts=(STEPS, [ready(5), ANOTHER, promote()], (0, THIRD)),
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
     steps_of_one_deployment=(HEALTHY, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
     not_the_next=(HEALTHY, [image(canary=(10,)), ready(5), promote(), CONFIGURE], (100, FOURTH)),
@@ -69,7 +71,7 @@ def calls(count, failures):
     not_watched_with_a_limit_of_all_calls=(own_limit(100), [ready(65)], None),
     the_first_is_not_watched=(NEW.after(image(), policy=WATCHING), [ready(5)], None),
     a_watched_one_is_stable_for_the_next=(WATCHED, [ANOTHER], (100, FOURTH)),
-    a_watched_canary_is_not=(WATCHED_CANARY, [ANOTHER], (100, THIRD)),
+    a_watched_canary_is_not=(WATCHED_CANARY, [ANOTHER], (0, THIRD)),
 )
 def test_revision_gets_expected_traffic_share(before, steps, share):
     after = before.after(steps)
@@ -112,7 +114,7 @@ def test_failed_revision_rolls_back_to_stable(before, seen, why):
     assert (after.revision.restored, after.revision.image) == (3, stable.image)
     assert after.state.configuration == after.revision.configuration == stable.configuration
     assert after.share == (0, THIRD), "the old one has the traffic until it runs again"
-    assert after.after(ready(calls=20, failed_calls=20)).share is None, "what is restored is not judged"
+    assert after.after([ready(calls=20, failed_calls=20)] * 2).share is None, "what is restored is not judged"
 
 
 @cases(
@@ -124,7 +126,7 @@ def test_failed_revision_without_fallback_can_recover(function, standing, number
     state = function.state
     assert (state.rollout.failure, state.visible_phase) == ("exit code 1", standing)
     assert state.deployment.number == number
-    assert function.after(ready()).share is None
+    assert function.after(ready(), ready()).share is None
 
 
 # The Knative Service is lost and recreated.

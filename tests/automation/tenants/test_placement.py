@@ -9,6 +9,7 @@ from components.settings import tenant_placement
 from components.settings.functions import FunctionSettings
 from components.settings.tenant_placement import Workload
 from components.settings.tenants import TenantSettings
+from tests.automation import factories
 from tests.automation.calls.test_jobs import FIRST, JobHarness
 from tests.automation.tables import cases, expect_error
 
