@@ -13,7 +13,7 @@ import io
 import json
 import logging
 import zlib
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -48,6 +48,8 @@ from kn_common.state_storage.system import REAL, System
 
 MAX_INVOCATIONS: Final = 500
 """Number of invocations kept per function with their data. The same number is kept without data."""
+MIN_PER_REVISION: Final = 20
+"""Number of each revision's invocations that later ones do not displace. They are evidence for a rollback."""
 MAX_STORED_BYTES: Final = 1024 * 1024
 """Maximum size of a function's invocation history in the bucket."""
 RETENTION: Final = datetime.timedelta(days=7)
@@ -60,6 +62,7 @@ _MAX_DECOMPRESSED_BYTES: Final = 16 * 1024 * 1024
 _MAX_TEXT_BYTES: Final = 8 * MAX_STORED_BYTES
 """Limit before compression. Repetitive data would otherwise make a history expensive to read."""
 _SAME_INVOCATION_MS: Final = 1000
+_MAX_RESERVED: Final = 10 * MIN_PER_REVISION
 _MAX_TEXT_CHARACTERS: Final = 2000
 _SAMPLE_FIELD_TYPES: Final[Mapping[str, Any]] = {
     "headers": dict,
@@ -94,7 +97,11 @@ class InvocationRecord:
         """Return the record without its sample if fields were added to the mask since it was taken."""
         if self.sample is None or set(history_settings.mask) <= set(self.sample["mask"]):
             return self
-        return replace(self, sample=None, event=replace(self.event, subject=""))
+        return self.without_sample()
+
+    def without_sample(self) -> "InvocationRecord":
+        """Return the record without event data. A sample's subject is a part of that."""
+        return replace(self, sample=None, event=replace(self.event, subject="")) if self.sample else self
 
     def run(self, function: FunctionId, *, with_data: bool) -> Run:
         """Return the record as a run, for lists."""
@@ -222,7 +229,23 @@ def merge_invocations(
         *select_samples(newest_first, MAX_INVOCATIONS),
         *[item for item in newest_first if not item.sample][:MAX_INVOCATIONS],
     ]
-    return [] if history_settings.off else sorted(retained, key=lambda item: -item.at)
+    return [] if history_settings.off else _with_reserved(retained, newest_first)
+
+
+def _with_reserved(
+    retained: Sequence[InvocationRecord], invocations: Sequence[InvocationRecord]
+) -> list[InvocationRecord]:
+    """Add the latest invocations of the revisions that have too few among the retained ones, and sort all.
+
+    At most as many are added as were retained, so retaining fewer also shrinks the result.
+    """
+    counts, retained_ids = Counter(item.revision for item in retained), set(map(id, retained))
+    reserved = []
+    for item in invocations:
+        if item.revision and counts[item.revision] < MIN_PER_REVISION and id(item) not in retained_ids:
+            counts[item.revision] += 1
+            reserved.append(item.without_sample())
+    return sorted([*retained, *reserved[: min(len(retained), _MAX_RESERVED)]], key=lambda item: -item.at)
 
 
 def select_samples(invocations: Sequence[InvocationRecord], limit: int) -> list[InvocationRecord]:
@@ -238,15 +261,17 @@ def select_samples(invocations: Sequence[InvocationRecord], limit: int) -> list[
 
 def dumps(invocations: Sequence[InvocationRecord]) -> bytes:
     """Serialize and compress the first invocations that fit into MAX_STORED_BYTES."""
+    count, selected = len(invocations), invocations
     while True:
-        documents = [vars(invocation) | {"event": vars(invocation.event)} for invocation in invocations]
+        documents = [vars(invocation) | {"event": vars(invocation.event)} for invocation in selected]
         text = json.dumps(documents).encode()
         if (
             len(text) <= _MAX_TEXT_BYTES
             and len(compressed := gzip.compress(text, 6, mtime=0)) <= MAX_STORED_BYTES
         ):
             return compressed
-        invocations = invocations[: len(invocations) * 3 // 4]
+        count = count * 3 // 4
+        selected = _with_reserved(invocations[:count], invocations)
 
 
 def loads(compressed: bytes | None) -> list[InvocationRecord]:

@@ -108,6 +108,19 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
     )
 
 
+@cases(many=(1200, 1), large=(100, 100_000))
+def test_busy_revision_does_not_displace_all_earlier_invocations(count, body_bytes, world):
+    sample = {"headers": {}, "body": "x" * body_bytes, "mask": []}
+    earlier = [make_invocation(world, -5000 - number, revision=1) for number in range(5)]
+    later = [make_invocation(world, -number, revision=2, sample=sample) for number in range(count)]
+
+    merged = invocation_history.merge_invocations([*earlier, *later], HistorySettings(), world.clock())
+    stored = invocation_history.loads(invocation_history.dumps(merged))
+
+    assert [item for item in stored if item.revision == 1] == [item.without_sample() for item in earlier]
+    assert invocation_history.merge_invocations(stored, HistorySettings(), world.clock()) == stored
+
+
 def test_stored_history_is_bounded_before_compression(world):
     sample = {"headers": {}, "body": "x" * 1_000_000, "mask": []}
     stored = invocation_history.dumps([make_invocation(world, number, sample=sample) for number in range(12)])
