@@ -1531,7 +1531,22 @@ components:
         revision: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
         given_up: {$ref: '#/components/schemas/GivenUp'}
         trial: {anyOf: [{$ref: '#/components/schemas/Trial'}, {type: 'null'}], description: 'The latest replay test, without `calls`.'}
-        revisions: {type: array, items: {type: object}}
+        rollback_revision:
+          anyOf: [{type: integer}, {type: 'null'}]
+          description: The revision that a rollback restores unless it names another one. Null if there is none.
+        revisions:
+          type: array
+          description: The retained revisions, newest first.
+          items:
+            type: object
+            properties:
+              revision: {type: integer}
+              restored: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a rollback, the earlier revision that it restores.'}
+              restarted: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a restart, the revision whose instances it replaced.'}
+              abandoned:
+                type: boolean
+                description: Whether it was rolled back, or replaced before it had all traffic. A rollback restores it only by name.
+              runtime: {anyOf: [{type: string}, {type: 'null'}], description: The language and version that its image was built with. Null if unknown.}
         parked: {anyOf: [{$ref: '#/components/schemas/Parked'}, {type: 'null'}]}
         drift: {anyOf: [{type: object}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
         healed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
@@ -1610,7 +1625,7 @@ components:
         line: {type: string, description: The title and cause on one line.}
         note: {type: string}
         since: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that introduced the condition.}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: 'The revision that introduced the condition. For failed invocations, it is never a restart.'}
         by: {anyOf: [{type: string}, {type: 'null'}], description: Who made the change that introduced the condition.}
         place: {anyOf: [{type: object}, {type: 'null'}], description: 'The `revision`, `file` and `line` of the code that failed.'}
         remedies:

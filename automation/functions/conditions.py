@@ -41,6 +41,7 @@ class Reason(enum.StrEnum):
     BUILDING = "Building"
     TRYING = "Trying"
     STARTING = "Starting"
+    FAILURES_UNKNOWN = "FailuresUnknown"
     DELETED = "Deleted"
     OVERTAKEN = "Overtaken"
     """Applies to a single deployment. See `deployment_outcome`."""

@@ -51,7 +51,7 @@ def promotions(description: Json) -> list[Remedy]:
 
 
 def rollback_remedies(description: Json) -> tuple[Remedy, ...]:
-    """Return the remedy that rolls back to the last healthy revision, if there is one."""
+    """Return the remedy that does what a default rollback does, if there is a revision to return to."""
     number = texts.rollback_revision(description)
     return (rollback_remedy(description, number, f"Roll back to revision {number}"),) if number else ()
 

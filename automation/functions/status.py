@@ -6,8 +6,8 @@ show what `status_of` returns. Its input is a function's description, plus live 
 
 import datetime
 import re
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from shlex import quote
 from typing import Any, Final
 
@@ -32,6 +32,7 @@ from automation.functions.remedies import (
     secret_remedies,
     trigger_remedies,
 )
+from automation.functions.rollback_evidence import Outcome, count_evidence
 
 FAILING: Final = "failing"
 """State of a running function whose invocations fail, whose events are not delivered, or whose address is
@@ -52,6 +53,10 @@ class Observed:
     """Its latest failed runs, newest first."""
     has_more: bool = False
     """Whether there are more failed runs."""
+    failures_error: str = ""
+    """Why its failed runs could not be read."""
+    outcomes: Mapping[Outcome, int] = field(default_factory=dict)
+    """How its revisions handled their recent invocations. Needed only if `may_advise_rollback`."""
     asking: Sequence[tuple[str, Json]] = ()
     """Durable runs that wait for a callback, each with its callback step."""
     undelivered: str = ""
@@ -103,6 +108,16 @@ def status_of(description: Json, observed: Observed | None = None) -> Status:
     return Status(_state(description["phase"], conditions), tuple(conditions))
 
 
+def may_advise_rollback(description: Json, condition: Condition | None) -> bool:
+    """Return whether a condition is about failed invocations that began with the newest deployment."""
+    return bool(
+        condition
+        and (condition.reason, condition.level) == (Reason.CALLS_FAILED, Level.FAILED)
+        and condition.revision == texts.deployed_revision(description, description["revision"])
+        and texts.rollback_revision(description)
+    )
+
+
 def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any]:
     """Return a status as JSON, as `status_of` would if the description had this `address_problem`.
 
@@ -145,6 +160,7 @@ def deployment_outcome(
     """Return the condition of one deployment, or None if it is ready.
 
     The deployment is identified by its revision, its build or its replay test. The default is the newest one.
+    A restart continues a deployment, so the restart's condition is the result.
     """
     status, name, latest = status_of(description), function_name(description), description["build"] or {}
     if description["phase"] == "deleted":
@@ -171,12 +187,16 @@ def deployment_outcome(
             return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=reason)
         if build_condition := status.first(Reason.BUILD_FAILED, Reason.BUILDING):
             return build_condition
-    if revision is None or revision == (description["given_up"] or {}).get("revision"):
+    awaited, newest, given_up = (
+        texts.deployed_revision(description, number)
+        for number in (revision, description["revision"], (description["given_up"] or {}).get("revision"))
+    )
+    if revision is None or awaited == given_up:
         if aborted := status.first(Reason.GIVEN_UP):
             return aborted
-    elif revision < (description["revision"] or 0):
-        cause = f"revision {description['revision']} of {name} replaced revision {revision}"
-        return _superseded_condition(description["revisions"][0].get("by"), cause, f"history {name}")
+    elif awaited != newest and revision < (description["revision"] or 0):
+        cause = f"revision {newest} of {name} replaced revision {revision}"
+        return _superseded_condition(_deployed_by(description, newest), cause, f"history {name}")
     if description["revision"] is None:
         return _superseded_condition(None, f"{name} is {description['phase']}", f"events {name}")
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
@@ -187,6 +207,16 @@ def matching_replay_test(description: Json, build: str, trial: str) -> Json:
     test, latest = description.get("trial") or {}, description["build"] or {}
     is_built = build and test.get("build_id") == build and latest.get("status") == "succeeded"
     return test if is_built or (trial and test.get("id") == trial) else {}
+
+
+def _deployed_by(description: Json, number: int | None) -> str | None:
+    """Return who deployed a revision's code and settings, whoever restarted it later."""
+    return revision_entry(description, texts.deployed_revision(description, number)).get("by")
+
+
+def _restart_note(description: Json, number: int) -> str:
+    deployment = texts.deployed_revision(description, number)
+    return "" if deployment == number else f"Revision {number} is a restart of revision {deployment}."
 
 
 def _replay_test_conditions(description: Json) -> Iterator[Condition]:
@@ -260,9 +290,10 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
         )
         # A missing secret is the cause, so storing it comes before a rollback.
         set_secrets = secret_remedies(description, description["revision"], rollout["failure"])
-        yield replace(
-            failed,
-            remedies=(*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies),
+        remedies = (*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies)
+        # Code and settings that started before a restart are not the reason why they fail to start now.
+        yield (
+            replace(failed, by=None) if _was_ready_before(description) else replace(failed, remedies=remedies)
         )
     if observed.is_missing:
         yield Condition(
@@ -277,6 +308,14 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
         remedies = trigger_remedies(observed.undelivered, check)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _failed_invocation_conditions(description, observed)
+    if observed.failures_error:
+        yield Condition(
+            reason=Reason.FAILURES_UNKNOWN,
+            level=Level.WAITS,
+            title="It is unknown whether invocations are failing",
+            cause=observed.failures_error,
+            remedies=(Remedy(label="Check the environment", command="doctor", page="platform"),),
+        )
     if build.get("status") == "failed":
         yield Condition(
             reason=Reason.BUILD_FAILED,
@@ -296,6 +335,15 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
         yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
 
 
+def _was_ready_before(description: Json) -> bool:
+    """Return whether the newest revision restarts a deployment that had become ready."""
+    deployment = texts.deployed_revision(description, description["revision"])
+    return any(
+        entry["ready_at"] and texts.deployed_revision(description, entry["revision"]) == deployment
+        for entry in description["revisions"][1:]
+    )
+
+
 def _revision_failure(description: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
     """Return the condition for a revision that did not start."""
     revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
@@ -305,9 +353,10 @@ def _revision_failure(description: Json, number: int, reason: Reason, title: str
         reason=reason,
         title=title,
         cause=failure,
+        note=_restart_note(description, number),
         since=revision.get("deployed_at"),
         revision=number,
-        by=revision.get("by"),
+        by=_deployed_by(description, number),
         place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
         if locations
         else None,
@@ -338,37 +387,43 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     if not errors:
         return
     # The count, the time and the revision all describe the one error that is shown.
-    most_frequent, earlier = max(errors, key=lambda entry: entry.count), texts.rollback_revision(description)
+    most_frequent = max(errors, key=lambda entry: entry.count)
     all_groups = failure_groups.group_failures(
         observed.failed, states=("failed", "sent-again", "succeeded", "cancelled")
     )
     occurrences = next(entry for entry in all_groups if entry.kind == most_frequent.kind)
-    since = occurrences.began_with
-    # Do not suggest a rollback to a revision that failed in the same way.
-    rollback = rollback_remedies(description) if final and since == description["revision"] else ()
+    since = texts.deployed_revision(description, occurrences.began_with)
     run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.SHORT_RUN_ID_LENGTH]}"
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
     count = ("At least " if observed.has_more else "") + texts.pluralize(most_frequent.count, "invocation")
     others = sum(entry.count for entry in errors) - most_frequent.count
-    notes = (
-        f"Revision {earlier} did not have this failure." if rollback else "",
-        f"{others:,} more failed with {texts.pluralize(len(errors) - 1, 'other error')}." if others else "",
-    )
-    yield Condition(
+    condition = Condition(
         reason=Reason.CALLS_FAILED,
         level=Level.FAILED if final else Level.WAITS,
         title=f"{count} failed{most_frequent.retries_note}"
         + (f" since revision {since}" if since else "")
         + ("" if final else " and will be retried"),
         cause=" in ".join(filter(None, (most_frequent.message, most_frequent.place))),
-        note=" ".join(filter(None, notes)),
+        note=f"{others:,} more failed with {texts.pluralize(len(errors) - 1, 'other error')}."
+        if others
+        else "",
         since=occurrences.began_at,
         revision=since,
         by=revision_entry(description, since).get("by"),
         place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,
-        remedies=(*rollback, view_last) if rollback else (view_last, edit_code_remedy(description)),
+        remedies=(view_last, edit_code_remedy(description)),
     )
+    if may_advise_rollback(description, condition) and (
+        successes := count_evidence(description, occurrences, observed.outcomes)
+    ):
+        evidence = (
+            f"Revision {texts.rollback_revision(description)} did not have this failure in "
+            f"{texts.pluralize(successes, 'comparable invocation')}."
+        )
+        remedies = (*rollback_remedies(description), view_last)
+        condition = replace(condition, note=f"{evidence} {condition.note}".rstrip(), remedies=remedies)
+    yield condition
 
 
 def _decision_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
@@ -395,7 +450,7 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             since=step["began_at"],
             remedies=(Remedy(label="Respond to the run", command=command, page=f"runs/{run}"),),
         )
-    is_canary = rollout.get("ready_at") and rollout["percent"] < 100
+    is_canary = rollout.get("ready_at") and 0 < rollout["percent"] < 100
     if is_canary and not (rollout["pause_seconds"] or rollout["failure"]):
         yield Condition(
             reason=Reason.CANARY,
@@ -403,7 +458,7 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             title=f"Revision {description['revision']} {texts.describe_rollout_traffic(rollout)}",
             since=rollout["ready_at"],
             revision=description["revision"],
-            by=description["revisions"][0].get("by"),
+            by=_deployed_by(description, description["revision"]),
             remedies=(*promotions(description), *rollback_remedies(description)),
         )
 

@@ -63,9 +63,9 @@ def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
         return "receives all traffic"
     if rollout["failure"]:
         return "has failed"
-    percent = rollout["percent"] or next_traffic_percent(rollout)
+    percent = _traffic_steps(rollout)[0]
     amount = "all" if percent == 100 else f"{percent}% of"
-    if not rollout["ready_at"]:
+    if not (rollout["ready_at"] and rollout["percent"]):
         return f"will receive {amount} traffic once it is ready"
     if percent == 100:
         return "receives all traffic"
@@ -80,7 +80,12 @@ def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
 
 def next_traffic_percent(rollout: Mapping[str, Any] | None) -> int:
     """Return the newest revision's traffic percentage after its next step."""
-    return int((*(rollout["steps"] if rollout else ()), 100)[0])
+    return (*_traffic_steps(rollout)[1:], 100)[0] if rollout else 100
+
+
+def _traffic_steps(rollout: Mapping[str, Any]) -> list[int]:
+    """Return a rollout's current and later percentages. One at 0% takes its first step once it is ready."""
+    return [percent for percent in (rollout["percent"], *rollout["steps"], 100) if percent]
 
 
 def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
@@ -91,7 +96,13 @@ def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[
         return describe_rollout_traffic(description["rollout"])
     if percent := traffic_percent(description, revision):
         return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
-    return "was replaced" if revision["ready_at"] else "never became ready"
+    if not revision["ready_at"]:
+        return "never became ready"
+    if revision.get("abandoned"):
+        return "was abandoned"
+    deployment = deployed_revision(description, revision["revision"])
+    is_restarted = deployed_revision(description, description["revision"]) == deployment
+    return "was restarted" if is_restarted else "was replaced"
 
 
 def pluralize(count: int, noun: str) -> str:
@@ -203,6 +214,9 @@ def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int)
     """
     revision, previous = revisions[index], next(iter(revisions[index + 1 :]), None)
     author, number = str(revision.get("by") or ""), revision["revision"]
+    if restarted := revision.get("restarted"):
+        as_new = f"revision {restarted} as revision {number}"
+        return author, f"restarted {as_new}" if author else f"Restarted {as_new}"
     if revision["restored"] and str(revision["event_id"]).startswith(_AUTOMATIC_ROLLBACK_PREFIX):
         return "", (
             f"Automatically rolled back to revision {revision['restored']} as revision {number}: the "
@@ -220,27 +234,26 @@ def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int)
 
 
 def rollback_revision(description: Mapping[str, Any]) -> int | None:
-    """Return the last healthy revision that differs from the running one, or None.
+    """Return the revision that a default rollback selects. None if there is none, or it is not reported."""
+    return description.get("rollback_revision")
 
-    During a canary, this is the stable revision.
-    """
-    revisions, rollout = description["revisions"], description["rollout"]
-    if not revisions:
-        return None
-    if rollout and rollout["stable"] and (rollout["percent"] or 0) < 100:
-        return int(rollout["stable"])
-    running = revisions[0]
-    original = running["restored"] or running["revision"]
-    for revision in revisions[1:]:
-        is_same = all(revision[name] == running[name] for name in ("image_uri", "handler", "configuration"))
-        if (
-            revision["revision"] < original
-            and revision["ready_at"]
-            and not revision["failure"]
-            and not is_same
-        ):
-            return int(revision["restored"] or revision["revision"])
-    return None
+
+def deployed_revision(description: Mapping[str, Any], number: int | None) -> int | None:
+    """Return the number of the deployment that a revision belongs to. Only a restart has another one's."""
+    return _follow_links(description, number, ("restarted",))
+
+
+def original_revision(description: Mapping[str, Any], number: int | None) -> int | None:
+    """Return the revision whose code and settings a restart or a rollback runs, or else `number`."""
+    return _follow_links(description, number, ("restarted", "restored"))
+
+
+def _follow_links(description: Mapping[str, Any], number: int | None, fields: Sequence[str]) -> int | None:
+    # Revisions are listed newest first, and link only to earlier ones.
+    for revision in description["revisions"]:
+        if revision["revision"] == number:
+            number = next(filter(None, map(revision.get, fields)), number)
+    return number
 
 
 _AWAITED: Final = {

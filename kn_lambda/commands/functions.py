@@ -140,6 +140,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
             ),
             "ended": ended and f"{output.format_time(ended['at'])}: {ended['why']}",
             "kind": newest and describe_handler(newest),
+            "runtime": newest and newest.get("runtime"),
             "serves": newest and newest.get("serves"),
             "url": function.get("url"),
             "public url": function.get("public_url"),
@@ -188,7 +189,7 @@ def history(args: Namespace, output: Output) -> None:
             revision["revision"],
             output.age(revision["deployed_at"]),
             revision.get("by"),
-            f"same as {revision['restored']}" if revision["restored"] else revision["build_id"],
+            _format_origin(revision),
             ", ".join(filter(None, [texts.change_reason(revision), texts.format_commit(revision)])),
             texts.describe_revision_traffic(function, revision)
             + (f": {revision['failure']}" if revision["failure"] else ""),
@@ -203,6 +204,13 @@ def history(args: Namespace, output: Output) -> None:
         output.info(
             f"{name} was deleted" if function["phase"] == "deleted" else f"{name} has no revisions yet"
         )
+
+
+def _format_origin(revision: Mapping[str, Any]) -> str | None:
+    """Return the revision that a restart or a rollback copies, or else the revision's build."""
+    if restarted := revision.get("restarted"):
+        return f"restart of {restarted}"
+    return f"same as {revision['restored']}" if revision["restored"] else revision["build_id"]
 
 
 def events(args: Namespace, output: Output) -> None:
@@ -253,7 +261,11 @@ def why(args: Namespace, output: Output) -> None:
         (entry for entry in function["revisions"] if str(entry["revision"]) == str(number)), {}
     )
     authorship = {key: record.get(key) for key in ("by", "approved_by", "reason", "commit")}
-    output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **provenance}))))
+    lifecycle = {
+        "restart_of": record.get("restarted"),
+        "abandoned": "yes" if record.get("abandoned") else None,
+    }
+    output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **lifecycle, **provenance}))))
 
 
 def _flatten(prefix: str, value: Any) -> Iterator[tuple[str, Any]]:

@@ -70,7 +70,6 @@ def endpoints(console: Console) -> list[Endpoint]:
             "function",
             name=str(function_id),
             found=description,
-            others=_rollback_candidates(description["revisions"]),
             looked="looked" in request.query_params,
             calls=chart_panel,
             is_day=is_day,
@@ -113,15 +112,6 @@ def endpoints(console: Console) -> list[Endpoint]:
         Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
         Endpoint("GET", "/console/builds/{build_id}", build),
     ]
-
-
-def _rollback_candidates(revisions: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """Return the revisions that are not copies of the running one."""
-
-    def original(revision: Mapping[str, Any]) -> int:
-        return int(revision["restored"] or revision["revision"])
-
-    return [revision for revision in revisions if original(revision) != original(revisions[0])]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -354,3 +354,20 @@ def test_rollback_warns_before_widening_access(flags, typed, status, said, cli, 
         True,
         *([False] * len(done)),
     ]
+
+
+@cases(
+    ("describe hello", [], "receives all traffic"),
+    ("history hello", [], "was replaced"),
+    ("why hello", [PROVENANCE], "e-1"),
+)
+def test_reads_description_of_older_control_plane(line, later_responses, printed, cli):
+    revisions = [
+        {name: value for name, value in entry.items() if name not in ("restarted", "abandoned", "runtime")}
+        for entry in GROWN["revisions"]
+    ]
+    older = {name: value for name, value in GROWN.items() if name != "rollback_revision"}
+
+    status, out, _ = cli(line, json_response(**older | {"revisions": revisions}), *later_responses)
+
+    assert (status, printed in out) == (0, True)

@@ -8,35 +8,15 @@ from automation.functions import texts
 from automation.functions.description import describe
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.functions.failure_groups import group_failures
+from automation.functions.rollback_evidence import count_outcomes
 from automation.functions.status import Observed, deployment_outcome, status_of
 from tests.automation import factories
 from tests.automation.factories import NOW, at
 from tests.automation.functions import scenarios
 from tests.automation.functions.rollouts import CANARY, healthy_state
+from tests.automation.functions.runs import run, success
 from tests.automation.functions.scenarios import Function, image, ready, rollback, start
 from tests.automation.tables import cases
-
-
-def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("prices.py", 14), **fields):
-    """Return a run as the REST API has it."""
-    frames = [{"file": place[0], "line": place[1], "function": "total"}] if place else []
-    return {
-        "id": f"run-{number}",
-        "third_party_id": "tp1",
-        "parser_id": "parser1",
-        "state": "failed",
-        "revision": revision,
-        "first_revision": revision,
-        "first_failed_at": None,
-        "next_try_at": None,
-        "attempts": 1,
-        "more": 0,
-        "began_at": at(-60 * minutes).isoformat(),
-        "ended_at": at(-60 * minutes).isoformat(),
-        "event": {"type": "order.created", "subject": None},
-        "error": {"code": "RUNTIME_ERROR", "message": message, "frames": frames},
-        **fields,
-    }
 
 
 def after(*steps, policy=None):
@@ -49,7 +29,8 @@ def changed(description, part, **fields):
 
 
 def failed(*runs, **seen):
-    return Observed(now=NOW, failed=runs, **seen)
+    """Return the observations of a function whose second revision handled such invocations."""
+    return Observed(now=NOW, failed=runs, outcomes=count_outcomes([success(2)]), **seen)
 
 
 def summarize_status(description, seen=None):
