@@ -71,6 +71,7 @@ from automation.runs import store as run_list
 from automation.runs import traces
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import RunFilter
+from automation.runs.outcomes import RecentOutcomes
 from automation.runs.pods import Peer
 from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
@@ -197,6 +198,7 @@ class Automation:
             clock=clock,
             system=system,
             runs=self.runs,
+            outcomes=RecentOutcomes(deps.invocation_history, deps.runs, system),
             durable=self.durable_runs,
             job_runs=self.job_runs,
             process_exits=self.process_exits,

@@ -19,16 +19,18 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList, Page, Query
 from automation.functions import approval_policy, public_access, quota_usage
 from automation.functions.address_status import AddressProblem
+from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
 from automation.functions.program import replay_test_job_name
 from automation.functions.remedies import is_trigger_missing
 from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.state import BuildStatus, FunctionState, Phase
-from automation.functions.status import Observed, Status, add_address_problem, status_of
+from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
 from automation.ports import DeploymentEngine
 from automation.public_addresses import PublicAddresses
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver
+from automation.runs.outcomes import OutcomeQuery, RecentOutcomes
 from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.runs.store import MAX_LIMIT, Failures, Runs
 from automation.settings import AutomationSettings
@@ -68,6 +70,7 @@ class LiveStatus:
         clock: Callable[[], datetime.datetime],
         system: System,
         runs: Runs,
+        outcomes: RecentOutcomes,
         durable: DurableRuns,
         job_runs: JobRuns,
         process_exits: ProcessExits,
@@ -83,6 +86,7 @@ class LiveStatus:
         self._clock = clock
         self._system = system
         self._runs = runs
+        self._outcomes = outcomes
         self._durable = durable
         self._job_runs = job_runs
         self._process_exits = process_exits
@@ -131,18 +135,26 @@ class LiveStatus:
     async def status(self, description: Json) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId(description["third_party_id"], description["parser_id"])
-        failures, awaiting_callback = await asyncio.gather(
-            _or_default(self._runs.failures(function), {}),
-            _or_default(self._durable.awaiting_callback(function), {}),
+        (failures, failed, error), awaiting_callback = await asyncio.gather(
+            self._read_failures(function), _or_default(self._durable.awaiting_callback(function), {})
         )
-        failed = await _or_default(self._runs.failed(failures.get(function), fresh=True), ())
         return await self._compute_status(
             description,
             failed,
-            failures.get(function),
+            failures,
             awaiting_callback.get(function, ()),
             check_triggers=True,
+            fresh=True,
+            failures_error=error,
         )
+
+    async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, Sequence[Run], str]:
+        """Return a function's failures and their latest runs, or why they cannot be read."""
+        try:
+            failures = (await self._runs.failures(function)).get(function)
+            return failures, await self._runs.failed(failures, fresh=True), ""
+        except PlatformError as error:
+            return None, (), error.message
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
@@ -235,6 +247,7 @@ class LiveStatus:
     def close(self) -> None:
         """Stop accepting requests."""
         self._readers.close()
+        self._outcomes.close()
 
     async def _compute_status(
         self,
@@ -243,6 +256,9 @@ class LiveStatus:
         failures: Failures | None,
         awaiting_callback: Sequence[str],
         check_triggers: bool,
+        *,
+        fresh: bool = False,
+        failures_error: str = "",
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId(description["third_party_id"], description["parser_id"])
@@ -250,6 +266,7 @@ class LiveStatus:
             now=self._system.now(),
             failed=[run.as_json() for run in failed],
             has_more=failures is not None and failures.has_more,
+            failures_error=failures_error,
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(self._readers.run(lambda: self._delivery_problem(description)), "")
             if check_triggers
@@ -258,7 +275,12 @@ class LiveStatus:
         if is_trigger_missing(observed.undelivered):  # The rest of the function may be gone, too.
             is_missing = self._readers.run(lambda: self._rollouts.services.service(function) is None)
             observed = replace(observed, is_missing=await _or_default(is_missing, False))
-        return status_of(description, observed)
+        status = status_of(description, observed)
+        if not may_advise_rollback(description, status.first(Reason.CALLS_FAILED)):
+            return status
+        query = OutcomeQuery(function, description["revision"], frozenset(run.kind for run in failed))
+        outcomes = await _or_default(self._outcomes.count(query, fresh=fresh), {})
+        return status_of(description, replace(observed, outcomes=outcomes))
 
     def _delivery_problem(self, description: Json) -> str:
         """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""

@@ -15,7 +15,8 @@ from automation.calls.subscribers import Subscription
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import NEWER
 from automation.functions.inputs import RolloutObserved
-from automation.runs.record import FAILED, Entry, TriggeringEvent
+from automation.runs.invocation_history import InvocationRecord
+from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from tests.automation.fakes import KNATIVE, START_EPOCH
 from tests.service.rest_harness import RestHarness
 
@@ -114,6 +115,16 @@ class ShopHarness(RestHarness):
         self.parts.runs.add([entry])
         return entry.run_id
 
+    def succeed_calls(self, function, count, revision, minutes_ago):
+        """Record successful invocations for the same event type as `fail_call`."""
+        at = milliseconds(datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes_ago))
+        events = (
+            TriggeringEvent(id=f"ok-{revision}-{number}", source="shop", type="order.created")
+            for number in range(count)
+        )
+        records = [InvocationRecord(at=at, ms=9, event=event, revision=revision) for event in events]
+        self.parts.invocation_history.add(function, records)
+
     def log(self, function, text, seconds_ago, revision=1):
         """Write a line into a function's log. All functions share their pods here."""
         self.pods.write(f"pod-{revision}", time.time() - START_EPOCH - seconds_ago, text, revision, function)
@@ -129,6 +140,7 @@ async def shop(folder, others, **changes):
     second = Commit(id="a1b2c3d0" * 8, author="Ada", subject="fix rounding", files=2)
     await world.roll_out(PRICES, WORKS, "Ben", first, hours=26)
     await world.roll_out(PRICES, FAILS, "Ada", second, minutes=26)
+    world.succeed_calls(PRICES, 12, revision=1, minutes_ago=40)
     world.automation.subscribers.replace(SUBSCRIBERS)
     for order, ago in ((10489, 1), (10467, 8), (10451, 19)):
         world.failed = world.fail_call(PRICES, order, revision=2, minutes_ago=ago)

@@ -142,7 +142,7 @@ async def test_function_page_shows_failures_flow_and_log(mia):
     assert_shows(
         page,
         "3 invocations failed since revision 2 KeyError: 'vat' in parser.py, line 8",
-        "after a change by Ada. Revision 1 did not have this failure. Roll back to revision 1",
+        "after a change by Ada. Revision 1 did not have this failure in 12 comparable invocations. Roll back",
         "3 invocations, most recently 1 min ago order 10489 , order 10467 , order 10451",
         "Ada deployed revision 2 fix rounding 26 min ago , a1b2c3d , 2 files",
         "Ben deployed revision 1 prices with many items",
