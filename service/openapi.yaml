@@ -1542,7 +1542,7 @@ components:
             properties:
               revision: {type: integer}
               restored: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a rollback, the earlier revision that it restores.'}
-              restarted: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a restart, the revision whose instances it replaced.'}
+              restarted: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a restart, the revision that first deployed its code and settings.'}
               abandoned:
                 type: boolean
                 description: Whether it was rolled back, or replaced before it had all traffic. A rollback restores it only by name.

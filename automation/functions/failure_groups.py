@@ -74,7 +74,9 @@ class FailureGroup:
     @property
     def began_with(self) -> int | None:
         """The earliest revision on which the error is known to occur."""
-        return min((run["first_revision"] for run in self.runs if run["first_revision"]), default=None)
+        # Durable runs and some Jobs have only their last revision.
+        revisions = (run["first_revision"] or run["revision"] for run in self.runs)
+        return min(filter(None, revisions), default=None)
 
 
 def group_failures(

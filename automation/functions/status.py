@@ -336,9 +336,11 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
 
 
 def _was_ready_before(description: Json) -> bool:
-    """Return whether the newest revision restarts a deployment that had become ready."""
+    """Return whether the newest revision is starting a deployment that had been ready before."""
+    if description["rollout"]["ready_at"]:
+        return False
     deployment = texts.deployed_revision(description, description["revision"])
-    return any(
+    return texts.is_replacing_instances(description) or any(
         entry["ready_at"] and texts.deployed_revision(description, entry["revision"]) == deployment
         for entry in description["revisions"][1:]
     )
@@ -520,14 +522,16 @@ def _progress_conditions(description: Json) -> Iterator[Condition]:
         )
     newest = next(iter(description["revisions"]), None)
     if rollout and newest and not (rollout["ready_at"] and newest["ready_at"]) and not rollout["failure"]:
+        is_in_place = texts.is_replacing_instances(description)
         yield Condition(
             reason=Reason.STARTING,
             level=Level.WAITS,
-            title=f"Revision {description['revision']} is not ready yet",
+            title=f"Revision {description['revision']} "
+            + ("is getting new instances" if is_in_place else "is not ready yet"),
             cause=rollout.get("waits") or "",
             note=f"Revision {rollout['stable']} is serving traffic." if rollout["stable"] else "",
             since=rollout["began_at"],
             revision=description["revision"],
-            by=newest.get("by"),
+            by=None if is_in_place else newest.get("by"),
             remedies=secret_remedies(description, description["revision"], rollout.get("waits") or ""),
         )

@@ -92,13 +92,13 @@ def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[
     """Describe the traffic of any revision, as `describe_rollout_traffic` does for the newest."""
     if revision["failure"]:
         return "was aborted"
-    if revision["revision"] == description["revision"]:
+    if revision["revision"] == description["revision"] and not is_replacing_instances(description):
         return describe_rollout_traffic(description["rollout"])
     if percent := traffic_percent(description, revision):
         return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
     if not revision["ready_at"]:
         return "never became ready"
-    if revision.get("abandoned"):
+    if is_abandoned(description, revision["revision"]):
         return "was abandoned"
     deployment = deployed_revision(description, revision["revision"])
     is_restarted = deployed_revision(description, description["revision"]) == deployment
@@ -137,7 +137,7 @@ def traffic_percent(description: Mapping[str, Any], revision: Mapping[str, Any])
     rollout = description["rollout"]
     newest = 100 if rollout is None else rollout["percent"] if rollout["ready_at"] else 0
     if revision["revision"] == description["revision"]:
-        return int(newest)
+        return 100 if is_replacing_instances(description) else int(newest)
     return int(100 - newest) if rollout and revision["revision"] == rollout["stable"] else 0
 
 
@@ -214,8 +214,8 @@ def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int)
     """
     revision, previous = revisions[index], next(iter(revisions[index + 1 :]), None)
     author, number = str(revision.get("by") or ""), revision["revision"]
-    if restarted := revision.get("restarted"):
-        as_new = f"revision {restarted} as revision {number}"
+    if revision.get("restarted"):
+        as_new = f"revision {deployed_revision({'revisions': revisions}, number)} as revision {number}"
         return author, f"restarted {as_new}" if author else f"Restarted {as_new}"
     if revision["restored"] and str(revision["event_id"]).startswith(_AUTOMATIC_ROLLBACK_PREFIX):
         return "", (
@@ -239,21 +239,34 @@ def rollback_revision(description: Mapping[str, Any]) -> int | None:
 
 
 def deployed_revision(description: Mapping[str, Any], number: int | None) -> int | None:
-    """Return the number of the deployment that a revision belongs to. Only a restart has another one's."""
-    return _follow_links(description, number, ("restarted",))
+    """Return the deployment or rollback that a revision belongs to. Only a restart has another number."""
+    revisions = description["revisions"]
+    original = next((entry.get("restarted") for entry in revisions if entry["revision"] == number), None)
+    if not (number and original):
+        return number
+    # The restart of a rollback links to the revision that the rollback restored.
+    rollbacks = (entry["revision"] for entry in revisions if entry["restored"] == original)
+    return int(next((rollback for rollback in rollbacks if rollback < number), original))
 
 
 def original_revision(description: Mapping[str, Any], number: int | None) -> int | None:
     """Return the revision whose code and settings a restart or a rollback runs, or else `number`."""
-    return _follow_links(description, number, ("restarted", "restored"))
+    entries = (entry for entry in description["revisions"] if entry["revision"] == number)
+    return next((entry.get("restarted") or entry["restored"] for entry in entries), None) or number
 
 
-def _follow_links(description: Mapping[str, Any], number: int | None, fields: Sequence[str]) -> int | None:
-    # Revisions are listed newest first, and link only to earlier ones.
-    for revision in description["revisions"]:
-        if revision["revision"] == number:
-            number = next(filter(None, map(revision.get, fields)), number)
-    return number
+def is_abandoned(description: Mapping[str, Any], number: int) -> bool:
+    """Return whether a revision's deployment was abandoned. Only its last restart may have the mark."""
+    deployment = deployed_revision(description, number)
+    return any(
+        entry.get("abandoned") and deployed_revision(description, entry["revision"]) == deployment
+        for entry in description["revisions"]
+    )
+
+
+def is_replacing_instances(description: Mapping[str, Any]) -> bool:
+    """Return whether the newest revision gets new instances in place, while its old ones serve."""
+    return bool(description["rollout"] and description["rollout"]["stable"] == description["revision"])
 
 
 _AWAITED: Final = {

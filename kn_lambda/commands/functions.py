@@ -145,7 +145,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
             "url": function.get("url"),
             "public url": function.get("public_url"),
             "revision": newest
-            and f"{function['revision']}, which {texts.describe_rollout_traffic(function['rollout'])}",
+            and f"{function['revision']}, which {texts.describe_revision_traffic(function, newest)}",
             "deployed": newest and f"{output.format_time(newest['deployed_at'])} ({origin})",
             "change": newest
             and ", ".join(filter(None, [texts.change_reason(newest), texts.format_commit(newest)])),
@@ -189,7 +189,7 @@ def history(args: Namespace, output: Output) -> None:
             revision["revision"],
             output.age(revision["deployed_at"]),
             revision.get("by"),
-            _format_origin(revision),
+            _format_origin(function, revision),
             ", ".join(filter(None, [texts.change_reason(revision), texts.format_commit(revision)])),
             texts.describe_revision_traffic(function, revision)
             + (f": {revision['failure']}" if revision["failure"] else ""),
@@ -206,10 +206,10 @@ def history(args: Namespace, output: Output) -> None:
         )
 
 
-def _format_origin(revision: Mapping[str, Any]) -> str | None:
+def _format_origin(function: Mapping[str, Any], revision: Mapping[str, Any]) -> str | None:
     """Return the revision that a restart or a rollback copies, or else the revision's build."""
-    if restarted := revision.get("restarted"):
-        return f"restart of {restarted}"
+    if revision.get("restarted"):
+        return f"restart of {texts.deployed_revision(function, revision['revision'])}"
     return f"same as {revision['restored']}" if revision["restored"] else revision["build_id"]
 
 
@@ -262,8 +262,8 @@ def why(args: Namespace, output: Output) -> None:
     )
     authorship = {key: record.get(key) for key in ("by", "approved_by", "reason", "commit")}
     lifecycle = {
-        "restart_of": record.get("restarted"),
-        "abandoned": "yes" if record.get("abandoned") else None,
+        "restart_of": record.get("restarted") and texts.deployed_revision(function, record["revision"]),
+        "abandoned": "yes" if record and texts.is_abandoned(function, record["revision"]) else None,
     }
     output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **lifecycle, **provenance}))))
 

@@ -2,8 +2,10 @@
 
 from dataclasses import replace
 
+from automation.events.model import FunctionRestart
 from automation.functions import texts
 from automation.functions.rollback_evidence import count_outcomes
+from automation.functions.rollouts import replace_instances
 from automation.functions.status import Observed, deployment_outcome, status_of
 from tests.automation import factories
 from tests.automation.factories import NOW
@@ -12,7 +14,7 @@ from tests.automation.functions.runs import run, success
 from tests.automation.functions.scenarios import Function, crashing, image, promote, ready, rollback, runs
 from tests.automation.tables import cases
 
-RESTART = [factories.deploy("", has_source=False, said=frozenset(), restart=True), ready()]
+RESTART = [FunctionRestart(meta=factories.meta(""), function=factories.FUNCTION), ready()]
 BY_HAND = replace(CANARY, pause_seconds=0)
 TWO = Function().after(runs("v1"), runs("v2"))
 RESTARTED = TWO.after(RESTART)
@@ -158,6 +160,21 @@ def test_traffic_stays_with_the_deployment_during_a_restart(function, percentage
     assert {
         entry["revision"]: texts.traffic_percent(description, entry) for entry in description["revisions"]
     } == percentages
+
+
+def test_abandoned_deployment_includes_its_restarts():
+    description = RESTARTED.after(rollback()).described
+    assert [texts.is_abandoned(description, number) for number in (1, 2, 3, 4)] == [False, True, True, False]
+
+
+def test_revision_keeps_its_traffic_while_its_instances_are_replaced_in_place():
+    renewing = Function(replace_instances(TWO.state, NOW))
+    description = renewing.described
+
+    assert texts.describe_revision_traffic(description, description["revisions"][0]) == "receives all traffic"
+    assert status_of(description).conditions[0].title == "Revision 2 is getting new instances"
+    (failure,) = status_of(renewing.after(crashing(60)).described).conditions
+    assert [remedy.label for remedy in failure.remedies] == ["View logs", "Edit the code"]
 
 
 def test_canary_that_starts_without_traffic_is_described_by_its_first_step():

@@ -47,7 +47,7 @@ HEALTHY, STARTS, DELETED = after(), after(image()), after(scenarios.delete())
 WAITS, MOVES_ON = (after(image(), ready(5), policy=one) for one in (BY_HAND, CANARY))
 BUILDS = after(start("v4", build_id="b"))
 UNBUILT = after(start("v4", build_id="b"), scenarios.failed(message="no PIL"))
-ROLLED_BACK = Function().after(scenarios.runs("v1"), scenarios.breaks("v2")).described
+ROLLED_BACK = Function().after(scenarios.runs("v1"), scenarios.breaks("v2"), ready()).described
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
 EXPOSURE = Exposure(image=healthy_state().deployment.image, found_at=NOW, findings=(CVE, CVE))
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
@@ -225,7 +225,7 @@ ALL, IN_STEPS = "receives all traffic", {"steps": [5], "pause_seconds": 9}
     (after(image(), policy=BY_HAND), "will receive 10% of traffic once it is ready", ALL, 3),
     (STARTS, "will receive all traffic once it is ready", ALL, 3),
     (WAITS, "receives 10% of traffic and is waiting to be promoted", "receives 90% of traffic", 3),
-    (after(rollback("1"), ready()), ALL, "was replaced", None),
+    (after(rollback("1"), ready()), ALL, "was abandoned", None),
 )
 def test_describes_traffic_and_rollback_target(found, newest, before, earlier):
     assert [texts.describe_revision_traffic(found, revision) for revision in found["revisions"][:2]] == [
