@@ -1546,7 +1546,7 @@ components:
               abandoned:
                 type: boolean
                 description: Whether it was rolled back, or replaced before it had all traffic. A rollback restores it only by name.
-              runtime: {anyOf: [{type: string}, {type: 'null'}], description: The language and version that its image was built with. Null if unknown.}
+              runtime: {anyOf: [{type: string}, {type: 'null'}], description: The language and version that its image was built with. Null for a prebuilt image or if unknown.}
         parked: {anyOf: [{$ref: '#/components/schemas/Parked'}, {type: 'null'}]}
         drift: {anyOf: [{type: object}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
         healed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}

@@ -122,4 +122,4 @@ async def test_abandoned_revision_is_marked(world, cli):
 
     assert (await cli("history shop/prices")).count("was abandoned") == 1
     assert "abandoned yes" in await cli("why shop/prices@2")
-    assert page_text(await (await signed_in(world)).get(PAGE)).count("Abandoned") == 1
+    assert page_text(await (await signed_in(world)).get(PAGE)).count("was abandoned") == 1
