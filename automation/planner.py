@@ -21,6 +21,7 @@ from automation.durable.journal import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
     BuildComplete,
+    BuildFailed,
     BuildRequest,
     BuildStart,
     EventMeta,
@@ -319,7 +320,18 @@ class PlannedEvent:
     @cached_property
     def rules(self) -> tuple[str, ...]:
         """Names of the rules that the plan triggers."""
+        if self._is_report:
+            return ()
         return approval_policy.matching_rules(self.planner.gates.rules_for(self.before.function), self.plan)
+
+    @property
+    def _is_report(self) -> bool:
+        """Whether the event is a build's result that leads to no deployment.
+
+        It only ends the build, or repeats it in full. Gates hold changes, and no user has requested that one.
+        """
+        is_result = isinstance(self.request.event, BuildComplete | BuildFailed)
+        return is_result and self.final_state.deployment == self.before.deployment
 
     @property
     def is_approved(self) -> bool:
