@@ -3,6 +3,7 @@
 Every replica runs all background tasks, and collects the logs of its share of the functions. Each task's
 module sets its interval. The tasks:
 - finish interrupted updates
+- apply changed settings of the environment to running functions
 - start queued builds
 - start queued Job runs and record their results
 - advance or roll back canaries
@@ -23,6 +24,7 @@ stacks. Later sweeps read those that have changed.
 
 import datetime
 from collections.abc import Callable
+from functools import partial
 
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
@@ -51,10 +53,11 @@ from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks import records
-from automation.functions.inputs import ImageScanned, Observation, TrialEnded
+from automation.functions.inputs import ImageScanned, TrialEnded
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
+from automation.renewals import RENEWAL_SECONDS, ApplyObservation
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs import failure_recorder
@@ -159,18 +162,18 @@ def _create_statistics_source(settings: AutomationSettings) -> StatisticsSource 
 
 def create_stack_cleanup(
     deps: Dependencies,
-    apply: Callable[[FunctionId, Observation], bool],
+    apply: ApplyObservation,
     report_build: Callable[[Message], None] | None = None,
 ) -> StackCleanup:
     """Return the task that maintains all function stacks. By default it reports lost builds to the Broker."""
     return StackCleanup(
-        settings=deps.settings,
         stacks=deps.stacks,
         builds=deps.builds,
         plans=deps.plans,
         revision_code=deps.revision_code,
         function_list=deps.function_list,
         rollouts=deps.rollouts,
+        renewals=deps.renewals,
         outbox=deps.outbox,
         clock=deps.clock,
         apply=apply,
@@ -179,14 +182,13 @@ def create_stack_cleanup(
     )
 
 
-def create_reconciler(
-    deps: Dependencies, apply: Callable[[FunctionId, Observation, str], bool]
-) -> Reconciler:
-    """Return the task that finishes interrupted updates."""
+def create_reconciler(deps: Dependencies, apply: ApplyObservation) -> Reconciler:
+    """Return the task that finishes interrupted updates, and finds functions with outdated settings."""
     return Reconciler(
         settings=deps.settings,
         stacks=deps.stacks,
         jobs=deps.jobs,
+        renewals=deps.renewals,
         outbox=deps.outbox,
         clock=deps.clock,
         apply=apply,
@@ -265,6 +267,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             "interrupted updates",
             create_reconciler(deps, automation.process_observation).run_once,
             RECONCILER_SECONDS,
+        ),
+        PeriodicTask(
+            "renewals", partial(deps.renewals.resume, automation.process_observation), RENEWAL_SECONDS
         ),
         PeriodicTask("reconciliation", unreported_builds.run_once, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),

@@ -49,6 +49,7 @@ from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
 from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
+from automation.renewals import Renewals
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
@@ -166,6 +167,7 @@ class Dependencies:
         )
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, system)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
+        self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
         self._cursors: list[TaskCursor] = []
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)

@@ -34,7 +34,7 @@ from automation.events.model import (
     Reply,
     ServiceDelete,
 )
-from automation.function_stacks import records
+from automation.function_stacks import applied_settings, records
 from automation.function_stacks.records import Record
 from automation.functions import (
     access,
@@ -64,7 +64,13 @@ from automation.functions.inputs import (
     RolloutObserved,
     ServiceLost,
 )
-from automation.functions.program import ADDRESS_TYPE, function_program, outputs, replay_test_job, with_url
+from automation.functions.program import (
+    ADDRESS_TYPE,
+    function_program,
+    record_outputs,
+    replay_test_job,
+    with_url,
+)
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
 from automation.functions.state_machine import with_build_completed
@@ -90,6 +96,8 @@ _SPAN_NAMES: Final[Mapping[type[Command], str]] = {
     RemoveContexts: "remove contexts",
     RemoveStack: "remove stack",
 }
+_HANDOVER_TIME: Final = datetime.timedelta(minutes=2)
+"""How long a rolling update reserves a starting revision for the replicas whose settings it has."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -184,6 +192,8 @@ def _apply_observation(
         return False
     before = _current_state(record, now)
     if isinstance(observation, RolloutObserved):
+        if _is_rollout_of_other_replica(record, now, deps):
+            return False
         observation = public_probe.apply_public_probe(
             observation, before, deps.settings, deps.functions, deps.clock
         )
@@ -202,6 +212,20 @@ def _apply_observation(
     _execute_commands(commands, _Change(record, state, None, now, None), deps)
     # Removing sent events from the outbox does not count as a change.
     return replace(state, outbox=before.outbox) != before
+
+
+def _is_rollout_of_other_replica(record: Record, now: datetime.datetime, deps: Dependencies) -> bool:
+    """Whether a replica with other settings has just started a revision, and is expected to record it.
+
+    If this replica recorded it, it would replace the revision, and the two would keep undoing each other.
+    """
+    rollout = record.state.rollout
+    is_new = rollout is not None and rollout.step_at is None and now - rollout.began_at < _HANDOVER_TIME
+    return is_new and _needs_new_instances(record, deps) and deps.renewals.is_rolling_update()
+
+
+def _needs_new_instances(record: Record, deps: Dependencies) -> bool:
+    return applied_settings.needs_new_instances(record, deps.settings, deps.services.service)
 
 
 def _current_state(record: Record, now: datetime.datetime) -> FunctionState:
@@ -513,13 +537,27 @@ def _close_address_first(
     if not record.has_address or public_access.public_url(change.state, settings):
         return record.version
     stays_public = change.state.configuration.public is not None
-    recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)
+    recorded = record_outputs(record.state if stays_public else access.made_private(record.state), settings)
     write_options = {"expect": record.version, "message": f"{message}; removing the public address first"}
     return stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **write_options).version
 
 
+def _replaces_instances(command: ApplyStack, change: _Change, deps: Dependencies) -> bool:
+    """Whether an update of the objects gives a deployment that already runs another Knative revision."""
+    if change.state.deployment is None:
+        return False
+    return _needs_new_instances(change.record, deps) or applied_settings.reverts_template(
+        change.record, change.state, deps.settings, restores_drift=command.restore
+    )
+
+
 def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> None:
     """Update the function's stack to the next state, and notify the observers."""
+    # Plans and lifecycle events are derived before this, so they describe only what was requested.
+    replaces_instances = not command.records and _replaces_instances(command, change, deps)
+    if replaces_instances:
+        replaced = rollouts.replace_instances(change.state, change.now, deps.settings.rollout)
+        change = replace(change, state=replaced)
     record, state, settings = change.record, change.state, deps.settings
     if state.trial and state.trial.is_running and state.trial != record.state.trial:
         # The Job is created first, so that a recorded replay test always has one.
@@ -528,10 +566,13 @@ def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> N
         observer.before(record.state, state)
     write_options = {"expect": record.version, "message": command.message}
     if command.records:
-        deps.stacks.record(record.stack, outputs(state, settings), **write_options)
+        deps.stacks.record(record.stack, record_outputs(state, settings), **write_options)
     else:
         write_options["expect"] = _close_address_first(change, command.message, deps.stacks, settings)
-        program = function_program(state, settings, record.state)
+        has_old_instances = applied_settings.has_old_instances(
+            record.snapshot.outputs, state, replaces_instances=replaces_instances
+        )
+        program = function_program(state, settings, record.state, has_old_instances=has_old_instances)
         try:
             deps.stacks.up(record.stack, program, **write_options, restore=command.restore)
         except ResourceGone:

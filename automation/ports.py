@@ -44,6 +44,8 @@ class Snapshot:
     """Whether such an update may have created or changed resources that the outputs do not describe."""
     resources: Mapping[str, str] = field(default_factory=dict, compare=False)
     """Type of each resource that the stack has or may have created, by name. Only `outputs` sets it."""
+    services: Sequence[Mapping[str, Any]] = field(default=(), compare=False)
+    """The Knative Service as it was last applied, and as a pending request may have changed it."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state, or None if there is none. Raises UnreadableRecord."""
@@ -86,12 +88,15 @@ class DeploymentEngine(Protocol):
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        """Replace the stack's outputs without changing its resources. Raises the errors of `up`."""
+        """Replace the stack's outputs without changing its resources. Raises the errors of `up`.
+
+        `program.APPLIED_OUTPUTS` keep their values, because they describe the resources.
+        """
 
     def withdraw(
         self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
     ) -> Snapshot:
-        """Delete the resources of one type and replace the outputs. Raises the errors of `up`.
+        """Delete the resources of one type, and replace the outputs like `record`. Raises the same errors.
 
         `up` deletes resources last. Use this for those that must be gone before anything else changes.
         """

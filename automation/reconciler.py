@@ -5,6 +5,7 @@ than the stack has, such as a Trigger.
 
 Every replica lists all stacks twice a minute and reads those that have changed. It updates an out-of-date
 stack only if the stack is unchanged for two runs, so it does not interfere with a client that is retrying.
+It also compares each stack with the environment's settings. `renewals` updates those that lag behind.
 """
 
 import datetime
@@ -24,6 +25,7 @@ from automation.ports import (
     Snapshot,
     StackEntry,
 )
+from automation.renewals import Renewals
 from automation.settings import AutomationSettings
 from components.declarations import Program
 
@@ -40,6 +42,7 @@ class Reconciler:
         settings: AutomationSettings,
         stacks: DeploymentEngine,
         jobs: JobCluster,
+        renewals: Renewals,
         outbox: Outbox | None,
         clock: Callable[[], datetime.datetime],
         apply: Callable[[FunctionId, Observation, str], bool],
@@ -47,6 +50,7 @@ class Reconciler:
         self._settings = settings
         self._stacks = stacks
         self._jobs = jobs
+        self._renewals = renewals
         self._outbox = outbox
         self._clock = clock
         self._apply = apply
@@ -60,7 +64,8 @@ class Reconciler:
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Return the number of reconciled stacks. Raises DependencyUnavailable if listing fails."""
         up_to_date, out_of_date = dict[str, str](), dict[str, str]()
-        for stack in self._stacks.list_stacks():
+        stacks = list(self._stacks.list_stacks())
+        for stack in stacks:
             if should_stop():
                 return 0
             if stack.mark and self._up_to_date.get(stack.name) == stack.mark:
@@ -73,7 +78,7 @@ class Reconciler:
                     up_to_date[stack.name] = stack.mark
         updated = len(out_of_date.items() & self._out_of_date.items())
         self._up_to_date, self._out_of_date = up_to_date, out_of_date
-        return updated
+        return updated + self._renewals.run_batch(stacks, self._apply, should_stop)
 
     def _reconcile_stack(self, stack: StackEntry) -> str:
         """Return the version of an out-of-date stack, or "". Update it if it has waited for one run."""
@@ -82,7 +87,10 @@ class Reconciler:
         # the replica that recorded the events may have crashed before sending them
         if state and self._outbox:
             self._outbox.schedule_abandoned(stack.name, state, self._clock())
-        needs_update = snapshot.is_unfinished or self._has_resource_mismatch(state, snapshot)
+        awaits_renewal = self._renewals.compare(stack, snapshot, state)  # which also corrects a mismatch
+        needs_update = snapshot.is_unfinished or (
+            not awaits_renewal and self._has_resource_mismatch(state, snapshot)
+        )
         is_testing = state is not None and state.trial is not None and state.trial.is_running
         has_waited = self._out_of_date.get(stack.name) == snapshot.version or stack.name in self._failed
         self._failed.discard(stack.name)

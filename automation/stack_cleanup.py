@@ -1,8 +1,8 @@
 """Periodic maintenance of all function stacks.
 
 It removes the stacks of functions deleted 24 hours ago, reports lost builds, and retains revision code. It
-updates durable functions whose event URL differs from the settings, as after an upgrade. It also schedules a
-check of rollouts whose last step a killed replica did not record.
+schedules a check of rollouts whose last step a killed replica did not record. Like the reconciler, it passes
+the stacks to `renewals`.
 
 Expired approvals are found by object name within a minute, and the hourly run catches the rest. A stack that
 needs no further work is read again only after the stack list shows that it changed. A lost build is reported
@@ -21,15 +21,14 @@ from automation.builds.unreported import lost_build_event
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import access, approval_policy, deployment_transitions
-from automation.functions.inputs import DriftHeal, Observation, TombstoneExpired
-from automation.functions.program import environment_outputs
+from automation.functions.inputs import TombstoneExpired
 from automation.functions.state import FunctionState, Phase
 from automation.outbox.outbox import Outbox
 from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import Isolated
 from automation.ports import BuildObserver, DeploymentEngine, StackEntry
+from automation.renewals import ApplyObservation, Renewals
 from automation.rollout_watcher import RolloutObserver
-from automation.settings import AutomationSettings
 from monitor.events import Message
 
 EXPIRY_SECONDS: Final = 30.0
@@ -50,27 +49,27 @@ class StackCleanup:
     def __init__(
         self,
         *,
-        settings: AutomationSettings,
         stacks: DeploymentEngine,
         builds: BuildObserver,
         plans: PendingPlanIndex,
         revision_code: RevisionCodeStore,
         function_list: FunctionList,
         rollouts: RolloutObserver,
+        renewals: Renewals,
         outbox: Outbox | None,
         clock: Callable[[], datetime.datetime],
-        apply: Callable[[FunctionId, Observation], bool],
+        apply: ApplyObservation,
         expire: Callable[[FunctionId], bool],
         report_build: Callable[[Message], None] | None = None,
     ) -> None:
         self._report_build = report_build
-        self._settings = settings
         self._stacks = stacks
         self._builds = builds
         self._plans = plans
         self._revision_code = revision_code
         self._function_list = function_list
         self._rollouts = rollouts
+        self._renewals = renewals
         self._outbox = outbox
         self._clock = clock
         self._apply = apply
@@ -89,11 +88,13 @@ class StackCleanup:
         jobs = self._builds.job_names()
         previous, self._up_to_date = self._up_to_date, {}
         changed_count = 0
-        for stack in itertools.takewhile(lambda _: not should_stop(), self._stacks.list_stacks()):
+        stacks = list(self._stacks.list_stacks())
+        for stack in itertools.takewhile(lambda _: not should_stop(), stacks):
             if stack.mark and previous.get(stack.name) == stack.mark:
                 self._up_to_date[stack.name] = stack.mark
             else:
                 changed_count += self._run_isolated(stack.name, partial(self._sweep, stack, now, jobs))
+        self._renewals.run_batch(stacks, self._apply, should_stop)
         return changed_count
 
     def expire_approvals(self, should_stop: Callable[[], bool] = lambda: False) -> int:
@@ -127,9 +128,7 @@ class StackCleanup:
         )
         self._function_list.cache_summary(stack, state)  # so that lists do not have to read it
         self._revision_code.reconcile(state, retained_hashes, forgotten=is_tombstone_expired)
-        expected = environment_outputs(state, self._settings)
-        if any(snapshot.outputs.get(name, "") != value for name, value in expected.items()):
-            self._apply(state.function, DriftHeal(renew=True))
+        self._renewals.compare(stack, snapshot, state)
         if state.rollout or access.needs_probe(state):
             self._rollouts.needs_recheck.add(state.function)
         has_unsent_events = self._outbox is not None and self._outbox.schedule_abandoned(
@@ -151,7 +150,9 @@ class StackCleanup:
             return True
         # A function's last events are sent before its stack is removed.
         return (
-            not has_unsent_events and is_tombstone_expired and self._apply(state.function, TombstoneExpired())
+            not has_unsent_events
+            and is_tombstone_expired
+            and self._apply(state.function, TombstoneExpired(), "")
         )
 
 

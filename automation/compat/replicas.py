@@ -1,5 +1,6 @@
 """Rejects settings that an older replica would lose or fail to read during a rolling update."""
 
+import datetime
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
@@ -19,6 +20,10 @@ class Replica:
     version: str
     """The pod's version label. Pods of 0.2.0 and earlier have none."""
     port_names: frozenset[str]
+    template_hash: str = ""
+    """Identifies the pod's template, which has its image and its settings."""
+    stops_at: datetime.datetime | None = None
+    """The end of the grace period, if the pod is terminating."""
 
 
 class ReplicaLister(Protocol):

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from automation.function_stacks.objects import name_of
+from automation.functions.program import SERVICE_TYPE
 from automation.ports import Snapshot
 from components.declarations import Component, Resource
 from kn_common.state_storage.errors import CheckpointRefused
@@ -99,6 +100,11 @@ class Checkpoint:
             is_ahead=self.has_unrecorded_changes
             or any(kind != DELETING for kind, _ in self.pending.values()),
             resources={name: resource["type"] for name, resource in (self.objects | pending).items()},
+            services=[
+                resource["inputs"]
+                for resource in (*self.objects.values(), *pending.values())
+                if resource["type"] == SERVICE_TYPE
+            ],
         )
 
     def resource(self, new: Resource, sent: Mapping[str, Any], live: Json | None = None) -> Json:

@@ -12,15 +12,15 @@
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
 from automation.errors import DeployFailed, StackBusy
 from automation.events.model import FunctionId
 from automation.functions import serialization
-from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, outputs
+from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, record_outputs
 from automation.functions.state import FunctionState
-from automation.ports import DeploymentEngine, StackMoved
+from automation.ports import DeploymentEngine, Snapshot, StackMoved
 from automation.settings import AutomationSettings
 from kn_common.state_storage.system import REAL, System
 
@@ -66,6 +66,8 @@ class Record:
     """
     has_address: bool = False
     """Whether the stack has a DomainMapping, or may have created one."""
+    snapshot: Snapshot = field(default_factory=Snapshot)
+    """The stack that holds the record, if there is a record."""
 
 
 def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
@@ -87,7 +89,14 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
     if state.function != function:
         raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
     has_address = PUBLIC_URL in snapshot.outputs or ADDRESS_TYPE in snapshot.resources.values()
-    return Record(stack, snapshot.version, state, is_behind=snapshot.is_ahead, has_address=has_address)
+    return Record(
+        stack,
+        snapshot.version,
+        state,
+        is_behind=snapshot.is_ahead,
+        has_address=has_address,
+        snapshot=snapshot,
+    )
 
 
 def rewrite(
@@ -109,7 +118,8 @@ def rewrite(
         before = snapshot.state()
         if before is None or (after := transform(before)) is before:
             return None
-        stacks.record(stack, outputs(after, settings), expect=snapshot.version, message=message(before))
+        outputs = record_outputs(after, settings)
+        stacks.record(stack, outputs, expect=snapshot.version, message=message(before))
         return before, after
 
     return retry_on_conflict(attempt, system)

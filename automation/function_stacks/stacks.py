@@ -79,20 +79,15 @@ class FunctionStacks:
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
     ) -> Snapshot:
-        version = self._update(
-            stack, expect, message, partial(Update.apply, program=program, restore=restore)
-        )
-        return Snapshot(outputs=program.outputs, version=version)
+        return self._update(stack, expect, message, partial(Update.apply, program=program, restore=restore))
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        version = self._update(stack, expect, message, lambda update: update.record(outputs))
-        return Snapshot(outputs=outputs, version=version)
+        return self._update(stack, expect, message, lambda update: update.record(outputs))
 
     def withdraw(
         self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
     ) -> Snapshot:
-        version = self._update(stack, expect, message, lambda update: update.withdraw(resource_type, outputs))
-        return Snapshot(outputs=outputs, version=version)
+        return self._update(stack, expect, message, lambda update: update.withdraw(resource_type, outputs))
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
         with translate_errors(stack):
@@ -161,8 +156,8 @@ class FunctionStacks:
     def _new_update(self, ref: StackRef, state: Checkpoint, message: str) -> Update:
         return Update(self._storage, self._objects, ref, state, message, self._holder, self._system)
 
-    def _update(self, stack: str, expect: str, message: str, run: Callable[[Update], str]) -> str:
-        """Run an update on the version that a decision was made on, and return the new version."""
+    def _update(self, stack: str, expect: str, message: str, run: Callable[[Update], str]) -> Snapshot:
+        """Run an update on the version that a decision was made on, and return its result."""
         updates: list[Update] = []
 
         def change(ref: StackRef) -> str:
@@ -170,11 +165,12 @@ class FunctionStacks:
             return run(updates[-1])
 
         try:
-            return self._run_exclusively(stack, change)
+            version = self._run_exclusively(stack, change)
         except StackMoved:
             if updates and updates[-1].unrecorded:
                 self._discard(stack, updates[-1].unrecorded)
             raise
+        return Snapshot(outputs=updates[-1].outputs, version=version)
 
     def _discard(self, stack: str, created: list[Json]) -> None:
         """Delete the objects that an update created after it lost its lease.

@@ -32,6 +32,7 @@ from automation.function_stacks.objects import (
     with_fields_of,
     with_update_id,
 )
+from automation.functions.program import retain_applied_outputs
 from components.declarations import Program, Resource
 from kn_common.state_storage.stack_files import Storage, checkpoint_version
 from kn_common.state_storage.stack_names import StackRef
@@ -73,9 +74,14 @@ class Update:
         self.unrecorded: list[Json] = []
         """Objects that this update has created since its last write of the checkpoint."""
 
+    @property
+    def outputs(self) -> Mapping[str, str]:
+        """The stack's current outputs."""
+        return self._state.outputs
+
     def record(self, outputs: Mapping[str, str]) -> str:
         """Replace only the outputs, and return the state's new version."""
-        self._state.outputs = outputs
+        self._state.outputs = retain_applied_outputs(outputs, self._state.outputs)
         return self._finish("succeeded")
 
     def apply(self, program: Program, *, restore: bool = False) -> str:
@@ -113,7 +119,8 @@ class Update:
                         name: operation for name, operation in state.pending.items() if name not in names
                     }
                 raise
-            state.outputs, state.has_unrecorded_changes = outputs, True
+            state.outputs = retain_applied_outputs(outputs, state.outputs)
+            state.has_unrecorded_changes = True
         return self._finish("succeeded")
 
     def discard(self, resources: Sequence[Json]) -> str:

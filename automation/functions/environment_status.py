@@ -1,8 +1,8 @@
 """The status of an environment: problems with the dependencies that all functions share."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from automation.functions import texts
 from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
@@ -15,6 +15,19 @@ _DEPENDENCY_NAMES: Final = {
     "rabbitmq": "The RabbitMQ server",
     "dead letters": "The dead-letter service",
 }
+_MAX_NAMES: Final = 10
+
+
+class LaggingFunction(NamedTuple):
+    """A function whose serving instances do not have the environment's current settings yet."""
+
+    name: str
+    error: str = ""
+    """Why it cannot get them. Empty while the control plane proceeds by itself."""
+
+    def as_json(self) -> Json:
+        """Return the fields for the REST API."""
+        return {"function": self.name, "error": self.error or None}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,6 +44,8 @@ class EnvironmentObservations:
     """Large event backlogs, by function, or by Trigger if it belongs to no function."""
     unknown: Sequence[str] = ()
     """Orphaned functions, which exist in the cluster but not in the state."""
+    lagging: Sequence[LaggingFunction] | None = None
+    """The functions that lag behind the environment's settings, or None if that is not known yet."""
     failing_tasks: Sequence[Json] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0
@@ -74,6 +89,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         conditions += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
         ]
+    conditions += _lag_conditions(observed.lagging or ())
     conditions += [
         Condition(
             reason=Reason.TASK_FAILING,
@@ -102,3 +118,32 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
                 Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
             ]
     return tuple(conditions)
+
+
+def _lag_conditions(lagging: Sequence[LaggingFunction]) -> Iterator[Condition]:
+    if failed := [function for function in lagging if function.error]:
+        errors = (f"{function.name}: {function.error}" for function in failed[:_MAX_NAMES])
+        yield Condition(
+            reason=Reason.DRIFT,
+            title=f"The environment's settings cannot be applied to {_count_functions(failed)}",
+            cause="\n".join((_join_names(failed), *errors)),
+            note="The instances with the earlier settings keep serving.",
+            remedies=(Remedy(label="Diagnose the problem", command="doctor"),),
+        )
+    if waiting := [function for function in lagging if not function.error]:
+        yield Condition(
+            reason=Reason.DRIFT,
+            level=Level.WAITS,
+            title=f"The environment's settings have not reached {_count_functions(waiting)} yet",
+            cause=_join_names(waiting),
+            note="The control plane updates a few functions at a time, once its own rollout is complete.",
+        )
+
+
+def _count_functions(functions: Sequence[LaggingFunction]) -> str:
+    return texts.pluralize(len(functions), "function")
+
+
+def _join_names(functions: Sequence[LaggingFunction]) -> str:
+    names = ", ".join(function.name for function in functions[:_MAX_NAMES])
+    return f"{names} and {len(functions) - _MAX_NAMES} more" if len(functions) > _MAX_NAMES else names

@@ -1,10 +1,13 @@
 """The program of a function's stack, which declares the components for a state.
 
 The stack's outputs are the recorded state and values for users. They depend on every resource, so a stack
-never records a state that was not reached.
+never records a state that was not reached. Further outputs describe the settings with which the objects were
+applied. Only a program sets those, and a write that changes only the record retains them.
 """
 
+import hashlib
 import json
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
@@ -23,7 +26,7 @@ from components.event_paths import BUILD_RESULTS_PATH
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, trial
 from components.manifests.build_args import BuildArgs, BuildIsolation
-from components.manifests.function import SERVING, WEB, FunctionArgs, max_concurrent_events
+from components.manifests.function import SERVING, WEB, FunctionArgs, knative_service, max_concurrent_events
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import (
     RESERVED,
@@ -49,14 +52,27 @@ SCHEDULE_IMAGE: Final = "schedule_image"
 """Stack output with the image of a function's CronJobs."""
 PLACEMENT: Final = "placement"
 """Stack output with the pod fields that `tenantPlacement` sets for the function, as JSON."""
+TEMPLATE: Final = "template"
+"""Stack output with a digest of the Knative Service's revision template."""
+OLD_INSTANCES: Final = "old_instances"
+"""Stack output of a function that instances of an earlier template serve, until the new ones are ready."""
+APPLIED_OUTPUTS: Final = frozenset(
+    {START_EVENTS, SWITCHING_TO, TENANT_ISOLATION, SCHEDULE_IMAGE, PLACEMENT, TEMPLATE, OLD_INSTANCES}
+)
+"""The outputs that describe the objects, so that only an update of the objects may change them."""
 PUBLIC_URL: Final = "public_url"
 """Output of a stack whose public address is open."""
+SERVICE_TYPE: Final = type_token(SERVING, "Service")
 ADDRESS_TYPE: Final = type_token(public_address.API_VERSION, public_address.KIND)
 """Type of the resource that is a function's public address."""
 
 
 def function_program(
-    state: FunctionState, settings: AutomationSettings, before: FunctionState | None = None
+    state: FunctionState,
+    settings: AutomationSettings,
+    before: FunctionState | None = None,
+    *,
+    has_old_instances: bool = False,
 ) -> Program:
     """Return the program that declares the components for a state.
 
@@ -73,11 +89,16 @@ def function_program(
         function = function_args(state, state.applied, settings)
         components.append(function_component("function", function))
     # Knative deletes revisions together with their Service.
-    must_exist = (type_token(SERVING, "Service"),) if state.names_revisions else ()
+    must_exist = (SERVICE_TYPE,) if state.names_revisions else ()
     observed = must_exist if before and _ready_revision(state) not in ("", _ready_revision(before)) else ()
+    applied = {
+        **environment_outputs(state, settings),
+        TEMPLATE: template_digest(state, settings),
+        OLD_INSTANCES: "true" if has_old_instances else "",
+    }
     return Program(
         components=tuple(components),
-        outputs=outputs(state, settings),
+        outputs=record_outputs(state, settings) | {name: value for name, value in applied.items() if value},
         must_exist=must_exist,
         observed=observed,
     )
@@ -87,15 +108,11 @@ def _ready_revision(state: FunctionState) -> str:
     return state.deployment.revision if state.deployment else ""
 
 
-def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
-    """Return the stack's outputs: the state, and values for users."""
-    return {RECORD: serialization.dumps(state), **readable_outputs(state, settings)}
-
-
-def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
-    """Return the stack's outputs for users."""
+def record_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
+    """Return the outputs that follow from the state: the record, and values for users."""
     name = state.function.name
-    readable = {
+    outputs = {
+        RECORD: serialization.dumps(state),
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
         "phase": state.visible_phase.value,
@@ -104,9 +121,26 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
         "url": settings.url_of(name) if state.deployment else "",
         PUBLIC_URL: public_access.public_url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
-        **environment_outputs(state, settings),
     }
-    return {key: value for key, value in readable.items() if value}
+    return {key: value for key, value in outputs.items() if value}
+
+
+def retain_applied_outputs(outputs: Mapping[str, str], current: Mapping[str, Any]) -> dict[str, str]:
+    """Return the outputs for a write that applies no objects, to a stack with the `current` outputs."""
+    written = {name: value for name, value in outputs.items() if name not in APPLIED_OUTPUTS}
+    return written | {name: value for name, value in current.items() if name in APPLIED_OUTPUTS}
+
+
+def template_digest(state: FunctionState, settings: AutomationSettings) -> str:
+    """Return a digest of a state's revision template, or an empty string if it has no Knative Service."""
+    if state.applied is None:
+        return ""
+    return template_digest_of(knative_service(function_args(state, state.applied, settings)))
+
+
+def template_digest_of(service: Mapping[str, Any]) -> str:
+    """Return a digest of the part of a Knative Service whose change creates a revision."""
+    return hashlib.sha256(json.dumps(service["spec"]["template"], sort_keys=True).encode()).hexdigest()[:16]
 
 
 def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:

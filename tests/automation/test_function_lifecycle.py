@@ -43,6 +43,7 @@ async def test_builds_and_deploys_by_digest(world):
     assert world.cluster.kinds() == ["ConfigMap", "Job", "Service", "ServiceAccount", "Trigger"]
     outputs = {name: value for name, value in world.engine.outputs(STACK).outputs.items() if name != "record"}
     ids = {"third_party_id": "tp1", "parser_id": "p1", "service_name": "lambda-tp1-p1"}
+    assert outputs.pop("template")
     assert outputs == {**ids, "job_name": job["name"], "phase": "updating", "image": image, "url": URL}
     assert (await world.send(world.delete())).status == "deleted"
     assert (world.cluster.objects, world.contexts()) == ({}, [])

@@ -6,13 +6,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.assembly import create_stack_cleanup
+from automation.assembly import create_reconciler, create_stack_cleanup
 from automation.events.configuration import Configuration, Schedule
 from components.manifests.containers import plain_values
 from components.settings.tenants import TenantSettings
 from monitor import event_sender, schedule
 from tests.automation.tables import cases
-from tests.automation.test_reconciler import IMAGE, reconcile
+from tests.automation.test_reconciler import IMAGE
 
 MINUTE = 29_000_000
 """2025-02-19T21:20:00Z"""
@@ -71,7 +71,7 @@ def test_changing_the_delivery_mode_converts_schedules(world):
     template = world.cluster.the("Service")["spec"]["template"]
     for has_triggers, kinds in ((False, {"CronJob"}), (True, {"PingSource", "Trigger"})):
         world.reconfigure(triggers=has_triggers)
-        assert reconcile(world) == 1
+        assert create_reconciler(world.parts, world.automation.process_observation).run_once() == 1
         assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == kinds
         assert world.cluster.the("Service")["spec"]["template"] == template
 
@@ -80,7 +80,7 @@ def test_cron_job_sends_the_event_of_the_ping_source(world, pod):
     deploy(world)
     source = world.cluster.the("PingSource")
     world.reconfigure(triggers=False)
-    reconcile(world)
+    world.cleanup.run_once()
 
     assert pod.run(world)
     ((_, url, message),) = pod.sent

@@ -13,6 +13,7 @@ from automation.errors import DeployFailed
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translate_errors
 from automation.functions.plan_model import Difference, Step
+from automation.functions.program import retain_applied_outputs
 from automation.ports import Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
@@ -61,7 +62,8 @@ class AutomationApiStacks:
         return self._up(stack, program, config=config, expect=expect, message=message, options=options)
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        program, options = Program(outputs=outputs), Options(excludes=_ALL_URNS)
+        program = Program(outputs=retain_applied_outputs(outputs, self.outputs(stack).outputs))
+        options = Options(excludes=_ALL_URNS)
         return self._up(stack, program, config=self._config, expect=expect, message=message, options=options)
 
     def withdraw(

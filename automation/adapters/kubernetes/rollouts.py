@@ -1,5 +1,6 @@
 """Reads the Knative objects and pods of functions, and the control plane's own replicas."""
 
+import datetime
 from collections.abc import Collection
 from typing import Any
 
@@ -73,7 +74,14 @@ class KubernetesRollouts(NamespaceClient):
                     for container in pod["spec"]["containers"]
                     for port in container.get("ports", ())
                 ),
+                template_hash=pod["metadata"]["labels"].get("pod-template-hash", ""),
+                stops_at=_deletion_deadline(pod),
             )
             for pod in self._list(self._pods, selector_text(platform_labels("service")))
             if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
         ]
+
+
+def _deletion_deadline(pod: dict[str, Any]) -> datetime.datetime | None:
+    deadline = pod["metadata"].get("deletionTimestamp")
+    return datetime.datetime.fromisoformat(deadline) if deadline else None

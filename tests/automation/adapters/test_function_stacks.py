@@ -16,6 +16,7 @@ from automation.adapters.automation_api import cli
 from automation.adapters.automation_api import function_stacks as pulumi_stacks
 from automation.adapters.automation_api.worker import deserialize, serialize
 from automation.errors import DependencyUnavailable
+from automation.functions.program import PLACEMENT, TENANT_ISOLATION
 from automation.ports import StackMoved
 from components.declarations import Program
 from components.engines import AUTOMATION_API, EMBEDDED
@@ -38,12 +39,15 @@ def test_engines_share_state(name, tmp_path, monkeypatch):
             engine = engine_factory.create(settings(backend_url=url, engine=name))
             other = engine_factory.create(settings(backend_url=url, engine=EMBEDDED))
             engine.check()
-            first = engine.up("fn-a", Program(outputs={"name": "a"}), expect="", message="one")
+            first = engine.up(
+                "fn-a", Program(outputs={"name": "a", PLACEMENT: "applied"}), expect="", message="one"
+            )
             assert (other.outputs("fn-a"), [entry.name for entry in other.list_stacks()]) == (first, ["fn-a"])
             with pytest.raises(StackMoved):
                 engine.up("fn-a", Program(outputs={"name": "b"}), expect="", message="late")
-            second = engine.record("fn-a", {"name": "c"}, expect=first.version, message="two")
-            assert other.outputs("fn-a") == second
+            unapplied = {"name": "c", PLACEMENT: "other", TENANT_ISOLATION: "true"}
+            second = engine.record("fn-a", unapplied, expect=first.version, message="two")
+            assert (other.outputs("fn-a"), second.outputs) == (second, {"name": "c", PLACEMENT: "applied"})
             other.remove("fn-a", expect=second.version)
             assert not list(engine.list_stacks())
             engine.close(0)

@@ -190,6 +190,15 @@ def test_lists_running_replicas_with_version_and_ports(cluster):
     }
 
 
+def test_replicas_have_the_hash_of_their_template(cluster):
+    labels = platform_labels("service") | {"pod-template-hash": "5d8f"}
+    cluster.put("Pod", "replica", labels, spec={"containers": [{"name": "service", "image": "service:1"}]})
+
+    (replica,) = cluster.adapter(KubernetesRollouts).list_replicas()
+
+    assert (replica.template_hash, replica.stops_at) == ("5d8f", None)
+
+
 def test_idle_revisions_scale_to_zero(cluster):
     for name, min_scale in (("a", "2"), ("b", "2"), ("c", "0")):
         cluster.put("Revision", name, labels_for("sum"), {MIN_SCALE: min_scale})
