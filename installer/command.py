@@ -11,6 +11,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -30,13 +31,17 @@ from installer import project
 from installer.choices import choose_configuration
 from installer.cli_context import save_context
 from installer.connection import connect_cluster
+from installer.lagging_functions import wait_for_functions
 from installer.pod_watcher import shorten
 from installer.readiness import request_readiness, wait_for_control_plane
 from installer.service_image import ImageBuild
 from installer.update import update_stack
 from kn_common.kubernetes_client import kubeconfig
+from kn_lambda.client import Service
+from kn_lambda.conditions import environment_status
 from kn_lambda.environment_project import find_passphrase_variable
 from kn_lambda.errors import CommandError
+from kn_lambda.settings import resolve_settings
 
 _DEFAULT_STACK: Final = "dev"
 _PREFIX: Final = f"{project.PROJECT_NAME}:"
@@ -90,6 +95,11 @@ def _print_help() -> int:
     code = run_engine(["up", "--help"])
     sys.stdout.write(f"\n{_build_parser().format_help()}")
     return code
+
+
+def _cli_environment() -> dict[str, str]:
+    """Return the process's environment without the variables that would select another control plane."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("KN_LAMBDA_")}
 
 
 class _Installation:
@@ -257,7 +267,7 @@ class _Installation:
             session.file.save()
 
     def _finish(self, session: Session, namespace: str) -> int:
-        """Configure the CLI, test the environment, and print the next commands."""
+        """Configure the CLI, test the environment, wait for its functions, and print the next commands."""
         source, stored = Stack(session).cluster(), session.file.config.get(_TOKENS, "")
         lines = config_values.text_of(config_values.reveal(stored, session.decrypt)).splitlines()
         parsed = filter(None, (token_rules.token(line.strip()) for line in lines))
@@ -271,6 +281,8 @@ class _Installation:
         state = "The environment is ready."
         if self._own.skip_test and (problem := request_readiness(kube)):
             state = f"The environment is updated, but its control plane did not respond: {problem}."
+        elif problem := self._wait_for_functions(name):
+            state = f"The environment is updated, but it is unknown whether its functions are: {problem}."
         flag = "" if is_current else f" --context {shlex.quote(name)}"
         self._console.echo(f"\n{state} Its kn-lambda context is {name}.")
         self._console.echo(f"  deploy a function:       kn-lambda init hello && kn-lambda deploy hello{flag}")
@@ -278,12 +290,19 @@ class _Installation:
         self._console.echo(f"  change the environment:  cd {shlex.quote(str(session.project.folder))}")
         return Exit.SUCCESS
 
+    def _wait_for_functions(self, context: str) -> str:
+        """Return why the control plane cannot be asked, or "". Raises CliError if functions remain."""
+        try:
+            with Service(resolve_settings({"context": context}, _cli_environment(), self._folder)) as service:
+                wait_for_functions(partial(environment_status, service), self._console.echo)
+        except CommandError as error:
+            return error.message
+        return ""
+
     def _run_test(self, context: str) -> int:
         self._console.echo("\nTesting the environment:")
-        # These variables would select another control plane.
-        env = {name: value for name, value in os.environ.items() if not name.startswith("KN_LAMBDA_")}
         command = [sys.executable, "-P", "-m", "kn_lambda", "env", "test", f"--context={context}"]
-        with subprocess.Popen(command, env=env) as process:
+        with subprocess.Popen(command, env=_cli_environment()) as process:
             with contextlib.suppress(KeyboardInterrupt):
                 process.wait()
             return process.wait()  # After Ctrl-C, the test deletes its function.

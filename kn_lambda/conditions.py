@@ -23,9 +23,14 @@ def status_of(function: Json) -> Json:
     return result
 
 
+def environment_status(service: Service) -> Json:
+    """Return the environment's status, which is empty for older control planes."""
+    return service.find("/status", 405)
+
+
 def environment_conditions(service: Service) -> list[Json]:
     """Return the environment's conditions. Older control planes report none."""
-    return list(service.find("/status", 405).get("conditions", ()))
+    return list(environment_status(service).get("conditions", ()))
 
 
 def remedy_commands(conditions: Iterable[Json]) -> list[str]:

@@ -1612,6 +1612,16 @@ components:
       type: object
       properties:
         conditions: *conditions
+        lagging_functions:
+          type: [array, 'null']
+          description: The functions whose serving instances do not have the environment's current settings yet. It is null until the responding replica has compared all functions. A tenant's token gets only its own functions.
+          items:
+            type: object
+            properties:
+              function: {type: string, description: '`tenant/function`.'}
+              error: {type: [string, 'null'], description: Why the function cannot get the settings. It is null while the control plane proceeds by itself.}
+            required: [function, error]
+            additionalProperties: false
       required: [conditions]
       additionalProperties: false
     Condition:

@@ -170,7 +170,12 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
         for condition in conditions.needing_attention(function.get("status", {}).get("conditions", ())):
             ok = False if condition["reason"] in _NEED_REBUILD else None
             yield "function", ok, f"{name_of(function)}: {condition['line']}", _remedy(condition)
-    for condition in conditions.environment_conditions(service):
+    status = conditions.environment_status(service)
+    for lagging in status.get("lagging_functions") or ():
+        if lagging["error"]:
+            details = f"{lagging['function']} keeps the environment's earlier settings: {lagging['error']}"
+            yield "function", None, details, _ENV_DOCTOR_HINT
+    for condition in status.get("conditions", ()):
         if condition["reason"] != "FunctionsUnknown":  # These functions are reported individually.
             yield _ENVIRONMENT, None, condition["line"], _remedy(condition)
 

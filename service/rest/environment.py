@@ -48,12 +48,16 @@ class EnvironmentStatus:
 
     async def conditions(self, tenant: str = "") -> tuple[Condition, ...]:
         """Return the environment's conditions, most severe first. With a tenant, omit those of others."""
+        return environment_conditions(await self.observe(tenant))
+
+    async def observe(self, tenant: str = "") -> EnvironmentObservations:
+        """Return the result of a recent check. With a tenant, omit the functions of others."""
         if self._running_check is None and time.monotonic() - self._checked_at > CACHE_SECONDS:
             self._running_check = asyncio.create_task(self._check())
         if self._running_check:
             # The check continues for other requests if this one is cancelled.
             await asyncio.wait([self._running_check])
-        return environment_conditions(_restrict(self._latest, tenant) if tenant else self._latest)
+        return _restrict(self._latest, tenant) if tenant else self._latest
 
     async def _check(self) -> None:
         try:
@@ -72,6 +76,7 @@ class EnvironmentStatus:
                 unready_triggers=triggers,
                 backlog=backlog,
                 unknown=sorted(map(str, self._automation.health_monitor.unknown)),
+                lagging=self._automation.deps.renewals.lagging,
                 failing_tasks=list(map(vars, self._automation.task_failures.current())),
                 dead_letters=dead_letters,
                 poison=poison,
@@ -129,6 +134,7 @@ def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObse
         unready_triggers=observed.unready_triggers,
         backlog={name: count for name, count in observed.backlog.items() if is_visible(name)},
         unknown=[name for name in observed.unknown if is_visible(name)],
+        lagging=observed.lagging and [function for function in observed.lagging if is_visible(function.name)],
     )
 
 
@@ -136,8 +142,10 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
-        conditions = await environment.conditions(request.state.holder.tenant)
-        return JSONResponse({"conditions": [condition.as_json() for condition in conditions]})
+        observed = await environment.observe(request.state.holder.tenant)
+        conditions = [condition.as_json() for condition in environment_conditions(observed)]
+        lagging = None if observed.lagging is None else [function.as_json() for function in observed.lagging]
+        return JSONResponse({"conditions": conditions, "lagging_functions": lagging})
 
     async def broker(request: Request) -> Response:
         problem = await service.automation.probe_broker()

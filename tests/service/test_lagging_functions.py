@@ -1,0 +1,68 @@
+"""`/status`, `kn-lambda ls` and `kn-lambda doctor` name the functions that lag behind the environment."""
+
+import pytest
+
+from automation.events.model import FunctionId
+from automation.functions.inputs import RolloutObserved
+from components.settings.tenants import TenantSettings
+from service.app import create_app
+from tests.service.clients import settings_of_app
+from tests.service.rest_harness import bearer, client_of
+from tests.service.tenant_harness import ACME, TOKEN_FILE
+
+HELLO, PAYROLL = FunctionId("acme", "hello"), FunctionId("shop", "payroll")
+
+
+@pytest.fixture
+async def world(make):
+    """After a change of the placement, HELLO is starting, and PAYROLL does not start."""
+    world = make()
+    for function in (HELLO, PAYROLL):
+        world.specify(function=function, image="registry.test/other:1")
+        world.ready(function)
+    world.reconfigure(tenants=TenantSettings(placement='{"*": {"runtimeClassName": "gvisor"}}'))
+    world.write_tokens(*TOKEN_FILE)
+    world.app = create_app(world.automation, settings_of_app(api_tokens_file=world.tokens))
+    world.cleanup.run_once()
+    failed = RolloutObserved(
+        number=1,
+        ready=False,
+        revision="lambda-00001",
+        failed_since=world.clock(),
+        final=True,
+        message="no gvisor",
+    )
+    world.automation.process_observation(PAYROLL, failed)
+    world.cleanup.run_once()
+    return world
+
+
+async def test_status_lists_them(world):
+    status = await client_of(world).json("/status")
+
+    assert status["lagging_functions"] == [
+        {"function": "acme/hello", "error": None},
+        {"function": "shop/payroll", "error": "no gvisor"},
+    ]
+    assert [condition["level"] for condition in status["conditions"]] == ["failed", "waits"]
+
+
+async def test_tenant_sees_only_its_own(world):
+    status = await client_of(world, bearer(ACME)).json("/status")
+
+    assert status["lagging_functions"] == [{"function": "acme/hello", "error": None}]
+    assert "payroll" not in str(status)
+
+
+async def test_lag_is_unknown_before_the_first_comparison(make):
+    assert (await client_of(make()).json("/status"))["lagging_functions"] is None
+
+
+async def test_ls_and_doctor_name_them(world, terminal):
+    run = await terminal(world)
+    listed, diagnosed = ["".join((await run(command))[1:]) for command in ("ls", "doctor")]
+
+    for printed in (listed, diagnosed):
+        assert "the environment's settings cannot be applied to 1 function: shop/payroll" in printed
+        assert "the environment's settings have not reached 1 function yet: acme/hello" in printed
+    assert "shop/payroll keeps the environment's earlier settings: no gvisor" in diagnosed
