@@ -35,7 +35,8 @@ MAX_UPDATES: Final = 100
 """Maximum number of updates in a batch, including those that need no new instances."""
 SLOW_START: Final = datetime.timedelta(minutes=2)
 """Time after which a function that is still starting no longer delays the others."""
-RETRY_DELAY: Final = datetime.timedelta(minutes=1)
+RETRY_DELAY: Final = datetime.timedelta(seconds=20)
+"""Shorter than the reconciler's interval, so that each of its runs retries and a lasting failure alerts."""
 
 ApplyObservation = Callable[[FunctionId, Observation, str], bool]
 """Applies an observation if the stack still has the given version. Raises PlatformError."""

@@ -226,6 +226,20 @@ def test_canary_and_its_stable_revision_are_both_replaced(running):
     assert (running.traffic(), running.lagging()) == ([(90, "gvisor"), (10, "gvisor")], {})
 
 
+@cases(stable=False, canary=True)
+def test_public_address_stays_open(is_canary, site):
+    public = Configuration(http=True, public=Public())
+    site.run(configuration=public)
+    site.specify(image=OTHER_IMAGE, configuration=public, canary=(10,) if is_canary else ())
+    site.settle()
+    site.reconfigure(tenants=SANDBOX)
+    site.reconciler.run_once()
+    site.settle()
+
+    assert {placement for _, placement in site.traffic()} == {"gvisor"}
+    assert [verb for verb, _ in site.cluster.writes_to("DomainMapping")] == ["create"]
+
+
 def test_other_settings_wait_for_the_next_update_which_the_record_follows(running):
     running.reconfigure(function_log_level="debug")
     assert (running.lagging(), running.latest()) == ({}, "revision-1")
