@@ -11,7 +11,6 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -31,17 +30,14 @@ from installer import project
 from installer.choices import choose_configuration
 from installer.cli_context import save_context
 from installer.connection import connect_cluster
-from installer.lagging_functions import wait_for_functions
+from installer.lagging_functions import wait_in_context
 from installer.pod_watcher import shorten
 from installer.readiness import request_readiness, wait_for_control_plane
 from installer.service_image import ImageBuild
 from installer.update import update_stack
 from kn_common.kubernetes_client import kubeconfig
-from kn_lambda.client import Service
-from kn_lambda.conditions import environment_status
 from kn_lambda.environment_project import find_passphrase_variable
 from kn_lambda.errors import CommandError
-from kn_lambda.settings import resolve_settings
 
 _DEFAULT_STACK: Final = "dev"
 _PREFIX: Final = f"{project.PROJECT_NAME}:"
@@ -281,23 +277,14 @@ class _Installation:
         state = "The environment is ready."
         if self._own.skip_test and (problem := request_readiness(kube)):
             state = f"The environment is updated, but its control plane did not respond: {problem}."
-        elif problem := self._wait_for_functions(name):
-            state = f"The environment is updated, but it is unknown whether its functions are: {problem}."
+        elif problem := wait_in_context(name, _cli_environment(), self._console.echo):
+            state = f"The environment is updated, but its functions could not be checked: {problem}."
         flag = "" if is_current else f" --context {shlex.quote(name)}"
         self._console.echo(f"\n{state} Its kn-lambda context is {name}.")
         self._console.echo(f"  deploy a function:       kn-lambda init hello && kn-lambda deploy hello{flag}")
         self._console.echo(f"  get the console's link:  kn-lambda console{flag}")
         self._console.echo(f"  change the environment:  cd {shlex.quote(str(session.project.folder))}")
         return Exit.SUCCESS
-
-    def _wait_for_functions(self, context: str) -> str:
-        """Return why the control plane cannot be asked, or "". Raises CliError if functions remain."""
-        try:
-            with Service(resolve_settings({"context": context}, _cli_environment(), self._folder)) as service:
-                wait_for_functions(partial(environment_status, service), self._console.echo)
-        except CommandError as error:
-            return error.message
-        return ""
 
     def _run_test(self, context: str) -> int:
         self._console.echo("\nTesting the environment:")

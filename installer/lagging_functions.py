@@ -4,11 +4,17 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 from automation.functions.texts import pluralize
 from engine.cli.exit_codes import CliError
+from kn_lambda.client import Service
+from kn_lambda.conditions import environment_status
+from kn_lambda.errors import CommandError
 from kn_lambda.output import sanitize, summarize_names
+from kn_lambda.settings import resolve_settings
 
 Json = Mapping[str, Any]
 
@@ -24,6 +30,19 @@ _REMEDY: Final = (
     "folder; after you have fixed it, run `kn-lambda restart NAME` for each function that did not start, "
     "and run this command again"
 )
+
+
+def wait_in_context(context: str, env: Mapping[str, str], echo: Callable[[str], None]) -> str:
+    """Wait for the functions of a CLI context. Return why its status is unavailable, or "".
+
+    Raises CliError if functions remain.
+    """
+    try:
+        with Service(resolve_settings({"context": context}, env, Path.cwd())) as service:
+            wait_for_functions(partial(environment_status, service), echo)
+    except CommandError as error:
+        return error.message
+    return ""
 
 
 def wait_for_functions(

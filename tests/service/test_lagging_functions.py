@@ -1,13 +1,17 @@
 """`/status`, `kn-lambda ls` and `kn-lambda doctor` name the functions that lag behind the environment."""
 
+import asyncio
+
 import pytest
 
 from automation.events.model import FunctionId
 from automation.functions.inputs import RolloutObserved
 from components.settings.tenants import TenantSettings
+from installer.lagging_functions import wait_in_context
+from kn_lambda.settings import config_file, write_config
 from service.app import create_app
 from tests.service.clients import settings_of_app
-from tests.service.rest_harness import bearer, client_of
+from tests.service.rest_harness import TOKEN, bearer, client_of, serving
 from tests.service.tenant_harness import ACME, TOKEN_FILE
 
 HELLO, PAYROLL = FunctionId("acme", "hello"), FunctionId("shop", "payroll")
@@ -56,6 +60,17 @@ async def test_tenant_sees_only_its_own(world):
 
 async def test_lag_is_unknown_before_the_first_comparison(make):
     assert (await client_of(make()).json("/status"))["lagging_functions"] is None
+
+
+@pytest.mark.parametrize(("token", "is_checked"), [(TOKEN, True), ("unknown-token", False)])
+async def test_env_up_reads_the_status_with_its_context(token, is_checked, make, tmp_path):
+    (world := make()).cleanup.run_once()
+    env = {"XDG_CONFIG_HOME": str(tmp_path)}
+    async with serving(world) as server:
+        write_config(config_file(env), {"contexts": {"dev": {"server": server.address, "token": token}}})
+        problem = await asyncio.to_thread(wait_in_context, "dev", env, print)
+
+    assert (problem == "") is is_checked, problem
 
 
 async def test_ls_and_doctor_name_them(world, terminal):
