@@ -103,7 +103,7 @@ class Checkpoint:
             services=[
                 resource["inputs"]
                 for resource in (*self.objects.values(), *pending.values())
-                if resource["type"] == SERVICE_TYPE
+                if resource["type"] == SERVICE_TYPE and resource.get("inputs")
             ],
         )
 
