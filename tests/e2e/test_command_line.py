@@ -45,7 +45,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     await kn("rollback first")
     assert "Hello" in (await kn(GREET)).out
     assert "no earlier healthy revision" in (await kn("rollback first", Exit.USAGE_ERROR)).err
-    assert re.search(r"^2 .* ticket 42 +was replaced$", (await kn("history first")).out, re.MULTILINE)
+    assert re.search(r"^2 .* ticket 42 +was abandoned$", (await kn("history first")).out, re.MULTILINE)
 
     assert "would be retried" in (await kn("build retry first --dry-run")).out
     await kn("build cancel first --dry-run", Exit.FAILED)
