@@ -18,7 +18,7 @@ from automation.events.scan_policy import Exposure
 from automation.functions import replies, reused_images, revisions, rollouts, setting_layers, spec_changes
 from automation.functions.commands import ApplyStack, StoreContext
 from automation.functions.inputs import BuildAdmitted, CodeRequest, EventInput, ImageScanned, PreparedBuild
-from automation.functions.reconfiguration import accept_change, reconfigure
+from automation.functions.reconfiguration import reconfigure
 from automation.functions.replies import Decision
 from automation.functions.spec import Spec
 from automation.functions.state import (
@@ -108,7 +108,7 @@ def start_build(transition: Transition) -> Decision:
     base = joined.spec if joined else spec_changes.base_spec(state, request)
     spec = _with_code(base, spec_changes.apply_event(base, request), prepared)
     state = replace(
-        accept_change(transition, spec),
+        transition.accept(spec),
         wary=_with_hash(state.wary, prepared.content_hash, state),
         strict_wrappers=_with_hash(state.strict_wrappers, prepared.content_hash, state),
     )

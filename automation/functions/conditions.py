@@ -50,7 +50,8 @@ class Reason(enum.StrEnum):
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
     TASK_FAILING = "BackgroundTaskFailing"
-    """These five apply to an environment."""
+    SETTINGS_PENDING = "SettingsNotApplied"
+    """These six apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)

@@ -15,7 +15,7 @@ from automation.functions.build_transitions import (
 from automation.functions.commands import ApplyStack, RemoveContexts, RemoveStack
 from automation.functions.drift import GONE, Drift
 from automation.functions.inputs import DriftHeal, DriftObserved
-from automation.functions.reconfiguration import accept_change, configure, reconfigure, resolve_handler
+from automation.functions.reconfiguration import configure, reconfigure, resolve_handler
 from automation.functions.replies import Decision
 from automation.functions.state import DeletedFunction, FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition
@@ -36,7 +36,7 @@ def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     request, running = transition.request, transition.state.deployment
     build_transitions.reject_unscanned_image(request.scan_policy, None, event.image)
     spec = spec_changes.apply_event(spec_changes.base_spec(transition.state, request), request)
-    state = accept_change(transition, spec)
+    state = transition.accept(spec)
     state = replace(state, build=supersede(state.build, transition.now))
     handler = resolve_handler(event, spec, running) or (running.handler if running else DEFAULT_HANDLER)
     deployment = build_transitions.prebuilt_deployment(transition, event.image, handler, spec)

@@ -124,7 +124,7 @@ def _lag_conditions(lagging: Sequence[LaggingFunction]) -> Iterator[Condition]:
     if failed := [function for function in lagging if function.error]:
         errors = (f"{function.name}: {function.error}" for function in failed[:_MAX_NAMES])
         yield Condition(
-            reason=Reason.DRIFT,
+            reason=Reason.SETTINGS_PENDING,
             title=f"The environment's settings cannot be applied to {_count_functions(failed)}",
             cause="\n".join((_join_names(failed), *errors)),
             note="The instances with the earlier settings keep serving.",
@@ -132,7 +132,7 @@ def _lag_conditions(lagging: Sequence[LaggingFunction]) -> Iterator[Condition]:
         )
     if waiting := [function for function in lagging if not function.error]:
         yield Condition(
-            reason=Reason.DRIFT,
+            reason=Reason.SETTINGS_PENDING,
             level=Level.WAITS,
             title=f"The environment's settings have not reached {_count_functions(waiting)} yet",
             cause=_join_names(waiting),

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy
-from automation.functions import access, replies, rollouts, spec_changes
+from automation.functions import replies, rollouts, spec_changes
 from automation.functions.replies import Decision
 from automation.functions.spec import Spec
 from automation.functions.state import Build, Deployment, FunctionState
@@ -13,21 +13,11 @@ from automation.functions.transition import Transition
 from components.manifests.function import WEB
 
 
-def accept_change(transition: Transition, spec: Spec) -> FunctionState:
-    """Return the state with what takes effect as soon as a change arrives, whatever becomes of it.
-
-    Earlier events are outdated, a deletion is undone, and a public address that the spec lacks is closed.
-    """
-    state = replace(transition.state, desired_at=transition.time, deleted_at=None, removed=None)
-    was_public = state.deployment is not None and state.deployment.current_spec.configuration.public
-    return access.made_private(state) if was_public and not spec.configuration.public else state
-
-
 def configure(transition: Transition, event: FunctionDeploy) -> Decision:
     """Apply an event's settings to the running code now, and to an unfinished build when that succeeds."""
     state = transition.state
     spec = spec_changes.apply_event(spec_changes.base_spec(state, transition.request), transition.request)
-    state = accept_change(transition, spec)
+    state = transition.accept(spec)
     build = state.build and _configure_build(transition, event, state.build)
     if state.deployment is None:
         if build is None or not build.is_live:

@@ -79,7 +79,8 @@ def apply_settings(before: Spec, event: FunctionDeploy) -> AppliedSettings:
         applied = replace(applied, spec=replace(applied.spec, handler=""))
     if JOBS in applied.gone and event.keeps_jobs:
         applied = replace(applied, spec=replace(applied.spec, jobs=None))
-    return _apply_runtime(applied, event, event.layers) if event.has_source else applied
+    is_built = event.has_source and not event.image
+    return _apply_runtime(applied, event, event.layers) if is_built else applied
 
 
 def _apply_runtime(applied: AppliedSettings, event: FunctionDeploy, layers: Layers) -> AppliedSettings:

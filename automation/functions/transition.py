@@ -23,6 +23,7 @@ from automation.functions import access, spec_changes
 from automation.functions.commands import ApplyStack, Command, RemoveContexts
 from automation.functions.inputs import EventInput, Input, RolloutObserved, TrialEnded
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
+from automation.functions.spec import Spec
 from automation.functions.state import (
     ABORTED_STATUSES,
     Author,
@@ -272,6 +273,15 @@ class Transition:
     def outdated(self) -> bool:
         """Whether a later event has already been applied."""
         return self.state.desired_at is not None and self.time < self.state.desired_at
+
+    def accept(self, spec: Spec) -> FunctionState:
+        """Return the state with what takes effect as soon as a change arrives, whatever becomes of it.
+
+        Earlier events are outdated, a deletion is undone, and a public address that the spec lacks is closed.
+        """
+        state = replace(self.state, desired_at=self.time, deleted_at=None, removed=None)
+        was_public = state.deployment is not None and state.deployment.current_spec.configuration.public
+        return access.made_private(state) if was_public and not spec.configuration.public else state
 
     def commit(self, state: FunctionState, reply: Reply, *earlier_commands: Command) -> Decision:
         """Return the state with the reply recorded, and the commands that apply it and send the reply.

@@ -45,9 +45,7 @@ FORBIDDEN = json_response(403, error="the token lacks the permission deploy")
 
 def running(name, configuration=USES_KEY):
     deployment = factories.with_spec(RUNNING.deployment, configuration=configuration)
-    return replace(
-        RUNNING, function=FunctionId("shop", name), configuration=configuration, deployment=deployment
-    )
+    return replace(RUNNING, function=FunctionId("shop", name), deployment=deployment)
 
 
 class Platform:
