@@ -138,7 +138,7 @@ _SPEC = (
     _flag("--max", "maximum number of instances; auto restores the default", "N", type=_count, default=None),
     _flag("--canary", "roll out as a canary with these traffic percentages, such as 10,50", "PERCENTS"),
     _HANDLER,
-    _flag("--runtime", "the runtime, such as python3.14 (default: detected from the files)"),
+    _flag("--runtime", "the runtime, such as python3.14; auto uses function.yaml and the project's files"),
     _flag("--image", "deploy this container image instead of building the code"),
     _switch("--force", "build even if the code is unchanged"),
     _switch(

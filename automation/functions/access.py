@@ -59,7 +59,8 @@ def is_withdrawn(state: FunctionState) -> bool:
     a later event adds `public` with stricter authentication, the address does not open to the old revision.
     """
     return state.configuration.public is None or any(
-        deployment.number == state.withdrawn and admits_more(deployment.configuration, state.configuration)
+        (deployment.is_withdrawn or deployment.number == state.withdrawn)
+        and admits_more(deployment.configuration, state.configuration)
         for deployment in routable(state)
     )
 

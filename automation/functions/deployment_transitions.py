@@ -35,13 +35,15 @@ def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out a prebuilt image. A build in progress is superseded."""
     request, running = transition.request, transition.state.deployment
     build_transitions.reject_unscanned_image(request.scan_policy, None, event.image)
-    spec = spec_changes.apply_event(spec_changes.base_spec(transition.state, request), request)
+    base = spec_changes.base_spec(transition.state, request)
+    spec = spec_changes.apply_event(base, request)
     state = transition.accept(spec)
     state = replace(state, build=supersede(state.build, transition.now))
-    handler = resolve_handler(event, spec, running) or (running.handler if running else DEFAULT_HANDLER)
+    is_reset = base.handler and not spec.handler
+    kept_handler = running.handler if running and not is_reset else DEFAULT_HANDLER
+    handler = resolve_handler(event, spec, running) or kept_handler
     deployment = build_transitions.prebuilt_deployment(transition, event.image, handler, spec)
-    is_same_image = running and (running.image, running.handler) == (deployment.image, deployment.handler)
-    if running and is_same_image and running.configuration == deployment.configuration and not event.force:
+    if running and deployment.runs_as(running) and not event.force:
         return reconfigure(transition, state, spec, handler)
     return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)
 

@@ -16,7 +16,10 @@ def usage_of(state: FunctionState) -> dict[str, int]:
     """Return a function's usage by quota. It covers the function both now and after its build or rollout."""
     if state.is_gone:
         return {}
-    running = [deployment.configuration for deployment in (state.deployment, state.serving) if deployment]
+    # A replay test that passes rolls out its candidate without another check.
+    tested = state.trial.candidate if state.trial and state.trial.is_running else None
+    deployments = (state.deployment, state.serving, tested)
+    running = [deployment.configuration for deployment in deployments if deployment]
     scales = [
         (configuration.max_scale or FunctionArgs.max_scale, configuration.public)
         for configuration in (state.configuration, *running)

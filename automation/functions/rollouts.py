@@ -443,7 +443,8 @@ def promote(transition: Transition) -> Decision:
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
     is_restart = state.is_newest(state.find_deployment(state.rollout.stable))
-    can_split = state.rollout.stable_revision and not (is_restart or _restricts_access(state))
+    has_stable = state.rollout.stable_revision or state.rollout.awaits_stable
+    can_split = has_stable and not (is_restart or _restricts_access(state))
     if event.percent < ALL_TRAFFIC and not can_split:
         return replies.nothing_to_promote(state, event.meta)
     after = replace(
@@ -551,8 +552,11 @@ def _roll_back(
         stable = rollout.stable_revision or observation.revision
         return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
     restored = replace(target, restored=state.original_number(target), reason="")
-    # The stable revision has the traffic until the restored one is ready. An outdated one never gets it back.
-    is_stable_usable = not (rollout.has_arrived and rollout.is_stable_outdated)
+    # The stable revision has the traffic until the restored one is ready. If it has lost all traffic, it gets
+    # that back only if it is the target, and is up to date.
+    is_stable_usable = not rollout.has_arrived or (
+        target.number == rollout.stable and not rollout.is_stable_outdated
+    )
     # An automatic rollback never widens access. Authentication that never took effect is not kept, because it
     # may be the reason why the revision does not start.
     policy = access.current_policy(state)

@@ -1,5 +1,6 @@
 """Computes the spec that an event asks for: what it builds on, what it changes, and whether that is valid."""
 
+import itertools
 from dataclasses import replace
 from typing import Final
 
@@ -43,8 +44,11 @@ def _select_retried(
         return rebuilt
     if state.trial and state.trial.is_open and state.trial.is_built:
         return state.trial.candidate
-    is_replaced = build.status is BuildStatus.CANCELLED and running.deployed_at > (
-        build.completed_at or build.requested_at
+    # A rollback or other code supersedes a live or failed build, but a cancelled one keeps its status.
+    is_replaced = build.status is BuildStatus.CANCELLED and any(
+        later.deployed_at > (build.completed_at or build.requested_at)
+        and (later.restored or later.image != earlier.image)
+        for earlier, later in itertools.pairwise(state.deployments)
     )
     return build if build.is_unfinished and not is_replaced else running
 

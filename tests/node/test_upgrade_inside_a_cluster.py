@@ -126,6 +126,7 @@ def test_release_upgrades_and_then_isolates_its_running_function(
 
         update(ROOT)
         wait_for_new_control_plane(environment)
+        eventually(lambda: environment.read("/status")["lagging_functions"] == [], seconds=120)
         assert (invoke({}), function_spec()) == (relay.url, released_spec)
 
         update(ROOT, tenantIsolation="true")

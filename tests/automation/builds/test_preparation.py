@@ -254,7 +254,7 @@ def test_handler_update_during_build_applies_afterwards(world):
 @cases(("app.orders", {"app_py": APP}, "app.orders"), ("", {}, "parser.handler"))
 def test_old_records_infer_handler_from_deployment(named, stays, kept, world):
     deployed_handler(world, world.function_deploy(handler=named), app_py=APP)
-    world.record(handler=None)
+    world.record(deployment=factories.with_spec(world.recorded.deployment, handler=None))
     assert deployed_handler(world, world.build_start(), parser_py=APP, **stays) == kept
 
 

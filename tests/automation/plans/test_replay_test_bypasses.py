@@ -49,7 +49,13 @@ def hold_build(world):
 
 def hold_as_0_2_0(world):
     hold_settings(world)
-    world.record(configuration=world.recorded.trial.candidate.configuration)
+    stack = world.function.stack
+    snapshot = world.engine.outputs(stack)
+    record = json.loads(snapshot.outputs["record"])
+    del record["additions"]
+    record["configuration"] = record["trial"]["candidate"]["configuration"]
+    outputs = {**snapshot.outputs, "record": json.dumps(record)}
+    world.engine.record(stack, outputs, expect=snapshot.version, message="")
 
 
 @pytest.mark.parametrize("hold", [hold_settings, hold_build, hold_as_0_2_0])
