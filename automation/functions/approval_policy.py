@@ -18,6 +18,7 @@ from automation.functions.plan_summary import SummaryLine
 from automation.functions.replies import PLAN
 from automation.functions.state import BuildStatus, FunctionState, HandledEvent
 from automation.functions.transition import SUPERSEDED, record_handled
+from components.manifests import public_address
 from components.settings.approval_rules import Rule
 
 # A plan's ID is a digest of what its approver sees of the function, before and after.
@@ -77,15 +78,19 @@ def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan
     """Return a digest of a build's outcome as the approver sees it. The build does not change it.
 
     `ended` is the state after the build, which `plan` leads to. `canary` are the traffic steps of its
-    deployment.
+    deployment. A public address is withdrawn before the build begins, so neither its removal nor lost
+    permissions are part of the outcome.
     """
+    (gained, _), costs = _permission_and_demand_changes(plan)
+    removals = (step for step in plan.steps if step.removes and step.kind != public_address.KIND)
     return json_digest(
         [
             ended.deployment.content_hash if ended.deployment else None,
             describe_configuration(ended.configuration),
             list(canary),
-            *_permission_and_demand_changes(plan),
-            sorted(f"{step.op} {step.type} {step.name}" for step in plan.steps if step.removes),
+            [gained, []],
+            costs,
+            sorted(f"{step.op} {step.type} {step.name}" for step in removals),
         ]
     )
 

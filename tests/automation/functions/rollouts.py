@@ -34,5 +34,5 @@ def run(state, content, seconds, *, works=True):
     """Deploy an image of this content, and let Knative report on it a minute later."""
     digest = factories.content_hash(content)
     event = factories.deploy(f"deploy-{seconds}", image=f"registry.test/i@sha256:{digest}")
-    crash = [scenarios.crashing(seconds + 60, since=seconds), scenarios.ready(seconds + 70)]
+    crash = [scenarios.crashing(seconds + 60, since=seconds), *[scenarios.ready(seconds + 70)] * 2]
     return Function(state).after(seconds, event, scenarios.ready(seconds + 60) if works else crash).state

@@ -266,6 +266,9 @@ def test_ready_revision_emits_events_once(traffic):
 def test_failed_revision_is_degraded_until_recovery(state, types, reason):
     failed = observe(state, "no image")
     recovered = observe(failed.after, revision="fn-00005")
+    if state.previous:  # The restored revision is reported as ready once it has the traffic.
+        assert recovered.emitted == ()
+        recovered = observe(recovered.after, revision="fn-00005")
     degraded = failed.data()[-1]
     assert (failed.types(), recovered.types()) == (types, "function.ready service.ready")
     assert degraded["conditions"][0].items() >= {"reason": reason, "message": "no image"}.items()

@@ -44,7 +44,7 @@ def started(world):
 
 def test_approval_covers_build_retry_and_rollout(world, started):
     world.fail_build(started)
-    assert world.specify(code={"parser.py": CODE + b"#"}, said=set()).status == "parked"
+    assert world.do(scale(world, code={"parser.py": CODE + b"#"})).status == "parked"
     again = world.start(retry=True)
     assert world.do(scale(world, has_source=False, said=set(), handler="parser.other")).status == "parked"
     assert world.complete(again, image_digest=OTHER_DIGEST).status == "service_created"

@@ -391,8 +391,8 @@ def losing_records():
 @cases(
     readiness=(["a"], False, [1, 0]),
     readiness_and_the_replica=(["a"], True, [1, 0]),
-    a_rollback=(["a", "broken"], False, [0, 1, 1, 0]),
-    a_rollback_and_the_replica=(["a", "broken"], True, [0, 1, 1, 0]),
+    a_rollback=(["a", "broken"], False, [0, 1, 1, 1, 0]),
+    a_rollback_and_the_replica=(["a", "broken"], True, [0, 1, 1, 1, 0]),
 )
 def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
     """By then the Service reflects the step: it has no rollout label, or an unrecorded number."""
