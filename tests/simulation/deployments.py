@@ -1,21 +1,24 @@
 """Simulates deployments: random events and faults, followed by a quiet period.
 
-Senders deploy images, code and settings, promote, restart, roll back, approve and delete, sometimes
-concurrently. They give up after a random time, so the platform must finish what they started.
+Senders run the commands of the reference model's generator, sometimes concurrently. They give up after a
+random time, so the platform must finish what they started.
 """
 
 import contextlib
 import itertools
-import logging
 from dataclasses import replace
 
 from automation.errors import Fault, StackBusy
 from automation.events import model
-from automation.events.configuration import Configuration, Public, Schedule
+from automation.functions.description import describe
 from automation.outbox.outbox import ABANDONED_AFTER
+from tests.lifecycle.commands import ENVIRONMENT_COMMANDS, Command
+from tests.lifecycle.events import create_build_result, create_event
+from tests.lifecycle.generator import Generator
 from tests.simulation import faults
 from tests.simulation.invariants import Invariants
-from tests.simulation.replicas import BROKEN, FUNCTION, Platform
+from tests.simulation.logs import collect_logged_errors
+from tests.simulation.replicas import FUNCTION, Platform
 from tests.simulation.scheduler import Scheduler
 
 BUSY_SECONDS = (40, 80, 150)
@@ -24,20 +27,22 @@ SETTLE_SECONDS = 300
 """Time after the last fault in which the objects must match the record."""
 
 _DELETION_GATE = {"name": "deletions", "when": {"steps": ["delete"], "kinds": ["Service"]}}
-_ACCESS = (
-    {},
-    {"http": True, "public": Public()},
-    {"http": True, "public": Public(token_from="TOKEN"), "env": (("TOKEN", "t" * 16),)},
+_UNUSED_WORDS = (*ENVIRONMENT_COMMANDS, "@", "--no-wait", "approve", "reject", "resend", "traffic", "wait")
+"""There is one function in one environment. Senders approve and resend by themselves, and never wait."""
+_EXTRA_WORDS = (
+    ("--image", "delete", "restore"),
+    ("--image", "configure", "--try", "--B=wrong"),
+    ("--image", "bare", "delete", "file:http=public", "file:http=token"),
 )
-_HOURLY = Schedule(name="hourly", cron="0 * * * *")
+"""Each run also uses one of these. An image needs no build, so more of its rollout meets a fault."""
 
 
 def simulate(seed):
     """Return the trace of a run. Raises AssertionError, with the end of the trace, for a broken invariant."""
-    with Scheduler(seed) as scheduler, _collect_unexpected_errors() as errors:
+    with Scheduler(seed) as scheduler:
         try:
-            Run(scheduler).play()
-            assert not errors, f"a background task hit a defect: {errors[0]}"
+            with _collect_unexpected_errors():
+                Run(scheduler).play()
         except AssertionError as error:
             error.add_note("\n".join(scheduler.trace[-60:]))
             error.trace = scheduler.trace
@@ -47,16 +52,10 @@ def simulate(seed):
 
 @contextlib.contextmanager
 def _collect_unexpected_errors():
-    """Collect the exceptions that the automation logs instead of raising them, and print nothing."""
-    errors, logger, handler = [], logging.getLogger("automation"), logging.Handler()
-    handler.emit = lambda record: record.exc_info and errors.append(repr(record.exc_info[1]))
-    logger.addHandler(handler)
-    propagated, logger.propagate = logger.propagate, False
-    try:
+    """Collect the exceptions of background tasks. Raises AssertionError at the end if there are any."""
+    with collect_logged_errors() as errors:
         yield errors
-    finally:
-        logger.removeHandler(handler)
-        logger.propagate = propagated
+    assert not errors, f"a background task hit a defect: {errors[0]}"
 
 
 class Run:
@@ -66,7 +65,7 @@ class Run:
         self.platform = platform = Platform(scheduler, [_DELETION_GATE] if has_gate else ())
         self.invariants = Invariants(platform)
         self.invariants.may_be_deleted = not has_gate
-        self.access = self.random.choice((_ACCESS[:1], _ACCESS, _ACCESS[1:]))
+        self._generator = Generator(self.random, _UNUSED_WORDS, always=self.random.choice(_EXTRA_WORDS))
         self._ids, self._builds, self._senders = itertools.count(1), set(), []
         self._violation = None
         platform.network.after_write = platform.knative.on_change = self._after_change
@@ -95,7 +94,7 @@ class Run:
         network, outside = self.platform.network, self.platform.outside
         network.kinds = (faults.KILL, faults.KILL, faults.FREEZE, faults.ERROR)
         network.rate, network.countdown = 0.0, self.random.randrange(1, 8)
-        self._senders.append(outside.spawn(lambda: self._deliver(self._random_event(), patience=0)))
+        self._senders.append(outside.spawn(lambda: self._send_command(patience=0)))
         self._wait(5)
 
     def _is_disturbed(self):
@@ -124,20 +123,16 @@ class Run:
                 self.platform.outside.spawn(lambda job=job: self._build(job["metadata"]))
 
     def _build(self, job):
-        """Report a Job's success. The control plane repeats the report while the record waits for it."""
-        platform, is_first = self.platform, True
+        """Report a Job's result. The control plane repeats the report while the record waits for it."""
+        platform, succeeded, is_first = self.platform, None, True
         platform.outside.sleep(self.random.uniform(5, 40))
         while any(candidate["metadata"]["uid"] == job["uid"] for candidate in platform.knative.all("Job")):
             build = platform.state.build
             is_awaited = build and build.job_name == job["name"] and build.is_live
-            if is_awaited:
-                context = platform.settings.context_bucket, build.context_key
-                assert context in platform.store.objects, "the context of a build was deleted"
+            if is_awaited and not succeeded:
+                succeeded = platform.run_build(FUNCTION, build)
             if is_awaited or is_first:
-                meta = self._meta("build.complete")
-                result = model.BuildComplete(
-                    meta=meta, function=FUNCTION, job_name=job["name"], image_uri="image"
-                )
+                result = create_build_result(FUNCTION, job["name"], succeeded, f"e{next(self._ids)}")
                 self._deliver(result, patience=30)
             is_first = False
             platform.outside.sleep(30)
@@ -157,10 +152,21 @@ class Run:
 
     def _send_one(self):
         self.platform.outside.sleep(self.random.uniform(0, 0.4))
-        event, patience = self._random_event(), self.random.choice((0, 0, 30, 60))
+        self._send_command(patience=self.random.choice((0, 0, 30, 60)))
+
+    def _send_command(self, patience):
+        platform, command, id = self.platform, self._generator.next_command(), f"e{next(self._ids)}"
+        if command.has("--try"):
+            command = Command(command.name, (*command.words, f"--STAMP={id}"))
+        if command.name in ("restart", "rotate"):
+            platform.knative.secret_version += 1
+        secret_version = platform.knative.secret_version
+        event = create_event(command, describe(platform.state), id, platform.outside.now())
+        self.scheduler.log(f"{id}: {command}")
+        self.invariants.note_sent(command)
         reply = self._deliver(event, patience)
-        if reply and reply.status == "held" and BROKEN in event.meta.type:
-            self.invariants.failed_values.add(dict(event.configuration.env)[BROKEN])
+        if reply:
+            self.invariants.note_reply(command, reply, secret_version)
         if reply and reply.status == "parked" and self.random.random() < 0.5:
             self.invariants.may_be_deleted = True
             self._deliver(replace(event, meta=replace(event.meta, plan_id=reply.fields["plan_id"])), patience)
@@ -170,9 +176,7 @@ class Run:
         until = self.scheduler.now + patience
         while True:
             response = self._request(event)
-            self.scheduler.log(
-                f"{event.meta.type} {event.meta.id}: {getattr(response, 'status', 'no response')}"
-            )
+            self.scheduler.log(f"{event.meta.id}: {getattr(response, 'status', 'no response')}")
             if isinstance(response, model.Reply):
                 if response.decided and response.status not in ("skipped", "parked"):
                     self.invariants.acknowledged.append(event)
@@ -205,57 +209,3 @@ class Run:
         while not responses and replica.process.is_alive:
             thread.join(5)
         return responses[0] if responses else None
-
-    def _meta(self, kind):
-        id = f"e{next(self._ids)}"
-        return model.EventMeta(
-            id=id, source="sim", type=kind, time=self.platform.outside.now(), correlation_id=id
-        )
-
-    def _random_event(self):
-        choice, number, state = self.random.choice, next(self._ids), self.platform.state
-        settings = Configuration(**choice(self.access), schedules=choice(((), (), (_HOURLY,))))
-        variables = {"has_source": False, "said": frozenset({"env"}), "tries": True}
-        code = {"parser.py": b"def handler(event):\n    return %d\n" % number}
-
-        def deploy(kind, configuration=settings, **fields):
-            meta = self._meta(f"deploy {kind} {_describe(configuration)}")
-            return model.FunctionDeploy(meta=meta, function=FUNCTION, configuration=configuration, **fields)
-
-        def image(name, **fields):
-            return deploy(f"{name} {fields or ''}", image=f"registry.test/{name}:{number}", **fields)
-
-        def command(kind, **fields):
-            return kind(meta=self._meta(f"{kind.__name__} {fields or ''}"), function=FUNCTION, **fields)
-
-        def with_variable(name):
-            return Configuration(
-                env=tuple(sorted({**dict(state.configuration.env), name: str(number)}.items()))
-            )
-
-        events = (
-            *[lambda: image("works")] * 3,
-            lambda: image("works", canary=(10,)),
-            lambda: image("crashes"),
-            lambda: image("bare"),
-            *[lambda: deploy("code", code=code, language="python")] * 2,
-            lambda: deploy("settings", has_source=False),
-            lambda: deploy(
-                "scaling", Configuration(max_scale=1 + number % 5), has_source=False, said={"max_scale"}
-            ),
-            lambda: deploy("tested", with_variable("MODE"), **variables),
-            lambda: deploy(f"tested {BROKEN}", with_variable(BROKEN), **variables),
-            lambda: command(model.FunctionPromote),
-            lambda: command(model.FunctionRestart),
-            lambda: command(model.FunctionRollback),
-            lambda: command(
-                model.FunctionRollback, revision=str(state.removed.deployment.number if state.removed else 1)
-            ),
-            *[lambda: command(model.ServiceDelete)] * 2,
-        )
-        return choice(events)()
-
-
-def _describe(configuration):
-    public = configuration.public
-    return "private" if public is None else "token" if public.token_from else "anonymous"

@@ -2,9 +2,10 @@
 
 from automation.function_stacks.objects import differences, uid_of
 from automation.functions import access
+from automation.functions.description import describe
 from automation.functions.program import function_program
-from tests.simulation.knative import container_of, variables_of
-from tests.simulation.replicas import BROKEN
+from tests.lifecycle import properties
+from tests.simulation.knative import container_of
 
 MAX_BLOCK_SECONDS = 20
 
@@ -18,10 +19,24 @@ class Invariants:
         """Events whose reply says that they have taken effect."""
         self.may_be_deleted = True
         """Whether no gate forbids a deletion, or one was approved."""
-        self.failed_values = set()
-        """Values of the variable BROKEN that were held for a replay test."""
+        self._held, self._promoted = set(), set()
+        """The stamps of the changes that had to wait for a replay test, and of those that a user promoted."""
+        self._secret_version = 0
+        """The version of the Secret at the last restart that was acknowledged."""
         self._emitted = {}
-        self._checked = None
+        self._checked = self._checked_revision = None
+
+    def note_sent(self, command):
+        replay_test = self._platform.state.trial
+        if command.name == "promote-trial" and replay_test:
+            self._promoted.add(dict(replay_test.candidate.configuration.env).get("STAMP"))
+
+    def note_reply(self, command, reply, secret_version):
+        """`secret_version` is that from before the command was sent."""
+        if reply.status == "held":
+            self._held.add(command.flags["STAMP"])
+        if command.name in ("restart", "rotate") and reply.status == "updated":
+            self._secret_version = max(self._secret_version, secret_version)
 
     def check_always(self):
         platform = self._platform
@@ -34,10 +49,18 @@ class Invariants:
                     f"the acknowledged event {event.meta.id} is not in the record"
                 )
             assert self.may_be_deleted or not state.removed, "the function was deleted without approval"
-        for template, _ in platform.knative.revisions.values():
-            value = variables_of(template).get(BROKEN)
-            assert value not in self.failed_values, "settings that failed their replay test went live"
+        self._check_newest_revision()
         self._check_address()
+
+    def _check_newest_revision(self):
+        """Each `--try` has a stamp of its own, because the same settings may also be deployed untested."""
+        newest = next(reversed(self._platform.knative.revisions.values()), None)
+        if newest and newest is not self._checked_revision:
+            self._checked_revision = newest
+            passed = {pod.get("STAMP") for pod in self._platform.replay_tests.passed}
+            assert newest.pod.get("STAMP") not in self._held - passed - self._promoted, (
+                "settings that did not pass their replay test went live"
+            )
 
     def _check_address(self):
         platform = self._platform
@@ -50,15 +73,12 @@ class Invariants:
             return
         policy = access.current_policy(state)
         assert policy.public, "the address of a private function is open"
-        is_complete = state.rollout is None and not checkpoint.snapshot().is_ahead
-        for template in map(knative.template, knative.routed):
-            variables = variables_of(template)
-            assert "FUNCTION_PUBLIC_URL" in variables, "the address leads to a revision that is not public"
-            assert "bare" not in container_of(template)["image"], (
-                "the address leads to an image without wrapper"
+        pods = [revision.pod for revision in knative.serving]
+        properties.check_address_is_guarded(pods)
+        if state.rollout is None and not checkpoint.snapshot().is_ahead and policy.public.token_from:
+            assert all(pod["http"] == "token" for pod in pods), (
+                "the address is open without its authentication"
             )
-            if is_complete and policy.public.token_from:
-                assert variables["FUNCTION_TOKEN_FROM"], "the address is open without its authentication"
 
     def check_conflict(self, began_at):
         """Check that an event that began at this time was not rejected because of a lease that is too old."""
@@ -94,6 +114,9 @@ class Invariants:
         assert not (state.build and state.build.is_live), "a build never ends"
         assert not (state.trial and state.trial.is_running), "a replay test never ends"
         assert not (state.rollout and state.rollout.is_starting), "a rollout never ends"
+        if not (state.rollout and state.rollout.failure):
+            properties.check_history(knative, describe(state))
+            properties.check_restarted(knative, self._secret_version)
 
     def check_emitted(self):
         """Check that the Broker has every event that was ever recorded for it."""

@@ -9,7 +9,7 @@ from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import FunctionId, Kind
+from automation.events.model import Kind
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
@@ -21,42 +21,71 @@ from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
-from components.manifests.trial import CALLER, NEW
+from components.manifests.trial import CALLER, NEW, OLD
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from kn_common.state_storage.stack_files import Storage, StorageOptions
 from kn_common.state_storage.stack_names import StackRef
 from tests.automation import environments, fakes, memory_stores
-from tests.automation.conftest import SETTINGS, WRAPPERS, Registry
+from tests.automation.conftest import SETTINGS, WRAPPERS
+from tests.lifecycle.model import judge
 from tests.simulation.bucket import Bucket, BucketClient
 from tests.simulation.faults import Client, Network
-from tests.simulation.knative import ApiClient, Gateway, Knative
+from tests.simulation.knative import FUNCTION, ApiClient, Gateway, Knative
 from tests.simulation.scheduler import Process
 
-FUNCTION = FunctionId("tp1", "p1")
-BROKEN = "BROKEN"
-"""A variable with which every invocation fails in a replay test."""
 _UNAVAILABLE = DependencyUnavailable("it is unavailable")
 
 
-class Platform:
-    """The state that outlives a replica. A killed replica is replaced after a few seconds."""
+def create_settings(gate_rules=(), **values):
+    gates = GateSettings(rules=json.dumps(gate_rules) if gate_rules else "")
+    functions = FunctionSettings(domain="fn.example.com")
+    return environments.settings(**SETTINGS, functions=functions, gates=gates, **values)
 
-    def __init__(self, scheduler, gate_rules=()):
-        self.scheduler = scheduler
+
+class Backends:
+    """The systems that outlive a replica."""
+
+    def __init__(self, scheduler, settings):
+        self.scheduler, self.settings = scheduler, settings
         self.outside = Process(scheduler, "outside")
         """Runs Knative, the builder and the senders, which no fault hits."""
         self.network = Network(scheduler)
         self.network.background = self.outside
-        gates = GateSettings(rules=json.dumps(gate_rules) if gate_rules else "")
-        functions = FunctionSettings(domain="fn.example.com")
-        self.settings = environments.settings(**SETTINGS, functions=functions, gates=gates)
         self.bucket, self.knative = Bucket(scheduler), Knative(self.outside)
-        self.store, self.objects = Contexts(self.settings.context_bucket), memory_stores.MemoryObjects()
-        self.replay_tests, self.broker = ReplayTests(self.outside), Broker()
+        self.cluster = self.knative.cluster
+        self.store, self.objects = Contexts(settings.context_bucket), memory_stores.MemoryObjects()
+        self.replay_tests, self.broker = ReplayTests(self.outside, self.cluster.images), Broker()
         self.turns = defaultdict(memory_stores.MemoryScanCursor)
+        self._parsed = {}
+
+    def connect(self, process):
+        """Return the dependencies of a replica that runs in this process."""
+        return _connect(self, process)
+
+    def read_stack(self, function):
+        """Return a function's checkpoint and record as they are stored now."""
+        stack = StackRef(self.settings.project, function.stack)
+        data = self.bucket.get(stack.checkpoint_key)
+        if function not in self._parsed or self._parsed[function][0] is not data:
+            checkpoint = Checkpoint(stack, {}, data)
+            state = checkpoint.snapshot().state() or FunctionState(function=function)
+            self._parsed[function] = data, checkpoint, state
+        return self._parsed[function][1:]
+
+    def run_build(self, function, build):
+        """Build an image from the stored context, and return whether that succeeded."""
+        archive = self.store.objects.get((self.settings.context_bucket, build.context_key))
+        assert archive, "the context of a build was deleted"
+        return self.cluster.images.build(function, build, archive)
+
+
+class Platform(Backends):
+    """Three replicas that serve one function. A killed replica is replaced after a few seconds."""
+
+    def __init__(self, scheduler, gate_rules=()):
+        super().__init__(scheduler, create_settings(gate_rules))
         self.stack = StackRef(self.settings.project, FUNCTION.stack)
-        self._parsed = None, Checkpoint(self.stack, {}, None), FunctionState(function=FUNCTION)
         self._pods = itertools.count(1)
         self.replicas = [self._start_replica() for _ in range(3)]
         self.outside.spawn(self._replace_killed_replicas)
@@ -73,26 +102,19 @@ class Platform:
 
     @property
     def checkpoint(self):
-        return self._stored()[1]
+        return self.read_stack(FUNCTION)[0]
 
     @property
     def state(self):
         """The function's record as it is stored now."""
-        return self._stored()[2]
-
-    def _stored(self):
-        data = self.bucket.get(self.stack.checkpoint_key)
-        if data is not self._parsed[0]:
-            checkpoint = Checkpoint(self.stack, {}, data)
-            self._parsed = data, checkpoint, checkpoint.snapshot().state() or FunctionState(function=FUNCTION)
-        return self._parsed
+        return self.read_stack(FUNCTION)[1]
 
 
 class Replica:
     def __init__(self, platform, process):
         self.process = process
         self._queue = process.lock()
-        self.automation = automation = Automation(parts := _connect(platform, process))
+        self.automation = automation = Automation(parts := platform.connect(process))
         rollouts = RolloutWatcher(parts.rollouts, automation.process_observation, parts.clock, system=process)
         replay_tests = create_replay_test_watcher(parts, automation.process_observation)
         self._repeat(rollouts.run_once, ROLLOUT_SECONDS)
@@ -128,8 +150,8 @@ class Replica:
 
 
 def _connect(platform, process):
-    settings, network = platform.settings, platform.network
-    api = ApiClient(platform.knative, network)
+    settings, network, cluster = platform.settings, platform.network, platform.knative.cluster
+    api = ApiClient(cluster, network)
     bucket = BucketClient(platform.bucket, network, caches=process.random.random() < 0.5)
     storage = Storage(bucket, StorageOptions(keeps_versions=bucket.keeps_versions), process)
     broker = Client(platform.broker, network, _UNAVAILABLE, send="POST event")
@@ -143,7 +165,7 @@ def _connect(platform, process):
         stacks=FunctionStacks(storage, ObjectClient(api, process), settings.project, {}),
         store=platform.store.client(network),
         objects=platform.objects,
-        images=Registry(),
+        images=cluster.images,
         builds=api,
         build_logs=memory_stores.MemoryLogs(),
         services=api,
@@ -151,7 +173,7 @@ def _connect(platform, process):
         jobs=Client(platform.replay_tests, network, _UNAVAILABLE, create="POST test", begin="PATCH test"),
         turns=platform.turns.__getitem__,
         subscriptions=None,
-        functions=Client(Gateway(platform.knative), network, _UNAVAILABLE, probe="GET probe"),
+        functions=Client(Gateway(cluster), network, _UNAVAILABLE, probe="GET probe"),
         broker=fakes.Broker(),
         outbox=Outbox(events, sinks, process),
     )
@@ -191,11 +213,13 @@ class Broker(fakes.Fake):
 
 
 class ReplayTests(fakes.JobCluster):
-    """Replay test Jobs. Each one finishes as soon as it starts."""
+    """Replay test Jobs. Each one finishes as soon as it starts, with the verdict of its two containers."""
 
-    def __init__(self, process):
+    def __init__(self, process, images=None):
         super().__init__()
-        self._process = process
+        self._process, self._images = process, images
+        self.passed = []
+        """The pods that have passed a test."""
 
     def create(self, job):
         created = {"creationTimestamp": self._process.now().isoformat()}
@@ -211,11 +235,9 @@ class ReplayTests(fakes.JobCluster):
     def report(self, pod):
         if pod not in self.all:
             return None
-        (new,) = (
-            container
-            for container in self.all[pod]["spec"]["template"]["spec"]["containers"]
-            if container["name"] == NEW
-        )
-        fails = any(variable["name"] == BROKEN for variable in new["env"])
-        call = {"kind": "fails" if fails else "same", "what": "", "stack": "", "is_doubted": False}
-        return {"calls": [call], "slower": ""}
+        containers = {item["name"]: item for item in self.all[pod]["spec"]["template"]["spec"]["containers"]}
+        old, new = (self._images.inspect(containers[name]) for name in (OLD, NEW))
+        verdict = judge(old, new)
+        if verdict == "same":
+            self.passed.append(new)
+        return {"calls": [{"kind": verdict, "what": "", "stack": "", "is_doubted": False}], "slower": ""}

@@ -1,0 +1,499 @@
+"""What the guides promise about the lifecycle of functions. This module imports nothing from the platform.
+
+Each rule names its page in docs/. The model knows nothing about events, records or Kubernetes objects.
+"""
+
+import copy
+from dataclasses import dataclass, field, replace
+
+from tests.lifecycle.commands import Command
+
+CANARY_STEPS = (10, 50)
+"""The steps of `--canary`."""
+TIMED_STEPS = (20, 60)
+"""The steps of `file:rollout=timed`."""
+CLOSED, AUTHENTICATED, ANONYMOUS = range(3)
+"""Who may use a public address, from nobody to everybody."""
+
+_DEFAULTS = {"runtime": "3.14", "handler": "handler", "max": "10"}
+_FUNCTION_WIDE = ("cron", "jobs", "rollout")
+"""Settings that apply without a new revision (schedules.md, approvals.md)."""
+_HISTORY_LIMIT = 10
+
+
+# A pod is what an instance runs: a dictionary of its code and its settings.
+
+
+def has(pod, effect):
+    return effect in pod.values()
+
+
+def access_of(pod):
+    return {"public": ANONYMOUS, "token": AUTHENTICATED}.get(pod.get("http"), CLOSED)
+
+
+def judge(old, new):
+    """Return the verdict of a replay test of two pods."""
+    if has(new, "crash") or has(old, "wrong") != has(new, "wrong"):
+        return "differs"
+    return "unjudged" if has(new, "db") else "same"
+
+
+def _fails_to_start(pod):
+    """public-functions.md: a public image without the wrapper fails the probe."""
+    return has(pod, "crash") or (has(pod, "bare") and access_of(pod) != CLOSED)
+
+
+def _select_tested(pod):
+    """replay-tests.md: a test compares code and variables."""
+    return {name: value for name, value in pod.items() if name not in ("max", "secret", "http")}
+
+
+@dataclass(frozen=True)
+class Spec:
+    """Everything that determines a revision."""
+
+    code: str = ""
+    is_prebuilt: bool = False
+    settings: dict = field(default_factory=lambda: _DEFAULTS)
+    by_flag: frozenset = frozenset()
+
+    def after(self, command):
+        """deploy.md: a flag outlives its deployment, and a setting that leaves function.yaml is reset."""
+        if command.is_prebuilt:  # builds.md: a prebuilt image has no runtime to select.
+            command = Command(command.name, tuple(word for word in command.words if "runtime=" not in word))
+        by_flag = self.by_flag - command.unset
+        kept = {name: value for name, value in self.settings.items() if name in by_flag}
+        if command.name == "configure":
+            spec = self
+            file = {name: value for name, value in self.settings.items() if name not in command.unset}
+        else:
+            spec = Spec(command.argument, command.is_prebuilt)
+            # builds.md: a function keeps its language version until something names another one.
+            file = {"runtime": self.settings["runtime"], **command.file}
+        if command.target == "preview":  # stages.md: a temporary stage runs no schedules.
+            file.pop("cron", None)
+        settings = {**_DEFAULTS, **file, **kept, **command.flags}
+        return replace(spec, settings=settings, by_flag=by_flag | command.flags.keys())
+
+    def limited_to(self, access):
+        """Return the spec with a public address that admits no more callers than this."""
+        if self.access <= access:
+            return self
+        return replace(self, settings=self.settings | {"http": "token" if access else "internal"})
+
+    @property
+    def pod(self):
+        settings = {name: value for name, value in self.settings.items() if name not in _FUNCTION_WIDE}
+        return {"code": self.code, **settings, **({"runtime": "prebuilt"} if self.is_prebuilt else {})}
+
+    @property
+    def image(self):
+        return self.code, self.pod["runtime"], self.settings["handler"]
+
+    @property
+    def access(self):
+        return access_of(self.settings)
+
+
+@dataclass(frozen=True)
+class Change:
+    """A spec on its way to a rollout."""
+
+    spec: Spec
+    steps: tuple = ()
+    needs_test: bool = False
+    configuration: Command | None = None
+    """The command, if it has no code. It also applies to the unfinished build."""
+    tested_against: Spec | None = None
+
+
+@dataclass(eq=False)
+class Revision:
+    """An entry of the history. A restart and a rollback repeat a deployment under the next number."""
+
+    spec: Spec
+    place: int
+    """The number under which it was first deployed."""
+    has_worked: bool = False
+    is_abandoned: bool = False
+    is_automatic: bool = False
+    was_withdrawn: bool = False
+    """Whether a user has closed its address, and has not admitted its callers again."""
+
+
+@dataclass
+class Environment:
+    gate: str = ""
+    placement: str = ""
+    isolates_tenants: bool = False
+    quotas: dict = field(default_factory=dict)
+
+
+class Function:
+    """One function. `apply` runs a command, and the methods at the end let the platform's work proceed."""
+
+    def __init__(self, environment):
+        self._environment = environment
+        self._deleted = None
+        """What the function ran when it was deleted."""
+        self._has_flaked = False
+        self._forget()
+
+    def _forget(self):
+        self.history = []
+        self.stable = None
+        """The last revision that had all traffic."""
+        self.steps = ()
+        """The percentages that a canary has yet to pass, starting with its current one."""
+        self.is_starting = self._is_timed = self._is_withdrawn = False
+        self._watched_against = None
+        """The target of a rollback while the stable revision is watched for errors."""
+        self._build, self.is_building = None, False
+        """The build in progress, or the last one if a retry can complete it."""
+        self.testing = self.blocked = None
+
+    # What a user can observe
+
+    @property
+    def newest(self):
+        return self.history[-1] if self.history else None
+
+    @property
+    def traffic(self):
+        """The revisions that have traffic when none is starting, with their percentages (rollouts.md)."""
+        if self.steps:
+            return [(self.stable, 100 - self.steps[0]), (self.newest, self.steps[0])]
+        return [(self.stable, 100)] if self.stable else []
+
+    @property
+    def traffic_limits(self):
+        """rollouts.md: only these pods may gain traffic, and only up to these percentages."""
+        limits = [(self.stable, 100), (self.newest, (*self.steps, 100)[0])]
+        return [(revision.spec.pod, percent) for revision, percent in limits if revision]
+
+    @property
+    def has_address(self):
+        """public-functions.md: the address opens when all revisions that serve it are public."""
+        accesses = [revision.spec.access for revision, _ in self.traffic]
+        return not self._is_withdrawn and min(accesses, default=CLOSED) != CLOSED
+
+    @property
+    def access_limit(self):
+        """public-functions.md: removing `public` closes the address before any build or other change."""
+        requested = [self._running_spec] if self.newest else []
+        requested += [self._build.spec] if self.is_building else []
+        if all(spec.access == CLOSED for spec in requested):
+            return CLOSED
+        return max(access_of(pod) for pod, _ in self.traffic_limits) if self.newest else CLOSED
+
+    @property
+    def usage(self):
+        """tenants.md: a function counts with the highest `maxReplicas` that it has or is about to get."""
+        parts = (self.stable, self.newest, self.testing, self._build if self.is_building else None)
+        scales = [int(part.spec.settings["max"]) for part in parts if part]
+        if self._build and not self.newest:  # its first build has failed
+            scales.append(int(self._build.spec.settings["max"]))
+        return {"functions": int(bool(scales)), "instances": max(scales, default=0)}
+
+    @property
+    def default_target(self):
+        """rollouts.md: the latest revision that worked, differs and is not abandoned.
+
+        The search starts at the deployment's first number, so each further rollback goes further back.
+        """
+        earlier = reversed(self.history[: self.newest.place - 1])
+        good = (revision for revision in earlier if revision.has_worked and not revision.is_abandoned)
+        return next((revision for revision in good if revision.spec.pod != self.newest.spec.pod), None)
+
+    @property
+    def _running_spec(self):
+        """public-functions.md: a withdrawn address stays closed, whatever becomes of the change."""
+        return self.newest.spec.limited_to(CLOSED) if self._is_withdrawn else self.newest.spec
+
+    # Commands
+
+    def allows(self, command):
+        """Whether the command makes sense now, and the guides say what it does."""
+        if command.name == "deploy":
+            # Without a stable revision there is no rollback, and Knative may route to any earlier revision.
+            pod = self._select_base().after(command).pod
+            crashes_alone = has(pod, "crash") and not self.is_starting
+            return bool(self.stable) or crashes_alone or not _fails_to_start(pod)
+        if command.name == "rollback" and command.argument:
+            return bool(self.stable) and 0 <= len(self.history) - int(command.argument) <= _HISTORY_LIMIT
+        conditions = {
+            "promote": self.steps,
+            "promote-trial": self.blocked,
+            "discard": self.blocked,
+            "cancel": self.is_building,
+            "retry": self._build and not self.is_building,
+            "restore": self._deleted,
+        }
+        return bool(conditions.get(command.name, self.stable))
+
+    def apply(self, command):
+        getattr(self, f"_{command.name.replace('-', '_')}")(command)
+
+    def _select_base(self):
+        """deploy.md: a change builds on what runs, or on a build in progress that needs no replay test."""
+        if not self.newest:
+            return self._build.spec if self._build else Spec()
+        is_untested = self.is_building and (self._build.needs_test or self._environment.gate == "responses")
+        return self._build.spec if self.is_building and not is_untested else self._running_spec
+
+    def _deploy(self, command):
+        change, build = _request(self._select_base(), command), self._build
+        if self.is_building and change.spec.image == build.spec.image:
+            # builds.md: a deployment of the code that is being built joins that build.
+            steps, needs_test = change.steps or build.steps, change.needs_test or build.needs_test
+            change = Change(build.spec.after(command), steps, needs_test)
+        self._accept(change)
+
+    def _retry(self, _):
+        """builds.md: a retry has the settings of the build that it repeats."""
+        self._accept(self._build)
+
+    def _accept(self, change):
+        spec = change.spec
+        self.testing = self.blocked = self._deleted = None  # replay-tests.md: "or deploy again"
+        if self.newest and self.newest.spec.access != CLOSED and spec.access == CLOSED:
+            self._is_withdrawn = True
+        self._note_access(spec)
+        # deploy.md: a change that affects only the configuration needs no build.
+        self.is_building = not (spec.is_prebuilt or (self.newest and spec.image == self.newest.spec.image))
+        self._build = change if self.is_building else None
+        if not self.is_building:
+            self._submit(change)
+
+    def _configure(self, command):
+        """deploy.md: settings alone apply to the running code now, and to an unfinished build later."""
+        self.testing = self.blocked = None
+        self._submit(replace(_request(self._running_spec, command), configuration=command))
+
+    def _cancel(self, _):
+        self.is_building = False
+
+    def _promote(self, command):
+        """rollouts.md: a promotion of a canary that is starting takes effect when it is ready."""
+        percent = int(command.argument or 100)
+        self.steps = (percent, *(step for step in self.steps if step > percent)) if percent < 100 else ()
+        if not self.is_starting:
+            self._route()
+
+    def _promote_trial(self, _):
+        change, self.blocked = self.blocked, None
+        self._roll_out(change)
+
+    def _discard(self, _):
+        """replay-tests.md: a rollback to the current revision discards a blocked change."""
+        self._roll_back_to(self.newest)
+
+    def _rollback(self, command):
+        number = command.argument
+        self._roll_back_to(self.history[int(number) - 1] if number else self.default_target)
+
+    def _roll_back_to(self, target):
+        """rollouts.md: a rollback redeploys a revision without canary steps, and cancels any build."""
+        self._build, self.is_building, self._is_withdrawn = None, False, False
+        self.testing = self.blocked = None
+        self._note_access(target.spec)
+        if target.place == self.newest.place and _configuration(target) == _configuration(self.newest):
+            self.newest.spec = target.spec
+            return
+        self._abandon_for(target)
+        self._start(target.spec, place=target.place)
+
+    def _restart(self, _):
+        """rollouts.md: a restart takes the next number, and changes nothing else."""
+        restarted = replace(self.newest)
+        if self.stable is self.newest:
+            self.stable = restarted
+        self.history.append(restarted)
+
+    _rotate = _restart
+
+    def _delete(self, _):
+        self._deleted = self.stable.spec
+        self._forget()
+
+    def _restore(self, _):
+        """rollouts.md: a deleted function returns as revision 1, with what it was running."""
+        spec, self._deleted = self._deleted, None
+        self._start(spec)
+
+    # What happens without a command
+
+    def end_build(self):
+        if not self.is_building:
+            return
+        change, self.is_building = self._build, False
+        if change.spec.code == "flaky" and not self._has_flaked:
+            self._has_flaked = True
+        elif change.spec.code != "broken":
+            self._build = self.testing = self.blocked = None
+            self._submit(change)
+
+    def end_test(self):
+        change, self.testing = self.testing, None
+        if change:
+            self._conclude_test(change, judge(change.tested_against.pod, change.spec.pod))
+
+    def end_start(self):
+        """rollouts.md: a revision that does not start is rolled back, unless it is the first."""
+        while self.is_starting:
+            self.is_starting = False
+            if not _fails_to_start(self.newest.spec.pod):
+                self.newest.has_worked = True
+                self._route()
+            elif self.stable:
+                self._abort(self.stable)
+
+    def invoke(self):
+        """rollouts.md: a revision whose invocations fail is rolled back during its canary and its watch."""
+        target = self.stable if self.steps else self._watched_against
+        if target and has(self.newest.spec.pod, "errors"):
+            self._abort(target)
+
+    def wait(self):
+        """rollouts.md: a watch for errors ends, and a timed canary goes to its next step."""
+        self._watched_against = None
+        if self.steps and self._is_timed:
+            self.steps = self.steps[1:]
+            self._route()
+
+    # Rules that several of the above share
+
+    def _submit(self, change):
+        """replay-tests.md: `--try` and a gate on responses test a change of code or variables."""
+        spec, serving = change.spec, self.stable or self.newest
+        is_tested = serving and (change.needs_test or self._environment.gate == "responses")
+        if self.newest and spec.pod == self.newest.spec.pod:
+            self.newest.spec, self._is_withdrawn = spec, False
+            self._configure_build(change)
+        elif not is_tested or _select_tested(serving.spec.pod) == _select_tested(spec.pod):
+            self._roll_out(change)
+        elif "http" in spec.settings | serving.spec.settings:  # tests do not support web functions
+            self._conclude_test(change, "unjudged")
+        else:
+            self.testing = replace(change, tested_against=serving.spec)
+
+    def _conclude_test(self, change, verdict):
+        """replay-tests.md: a change that cannot be tested passes a gate, but not `--try`."""
+        if verdict == "same" or (verdict == "unjudged" and not change.needs_test):
+            self._roll_out(change)
+        else:
+            self.blocked = change
+
+    def _configure_build(self, change):
+        if self._build and change.configuration:
+            self._build = replace(self._build, spec=self._build.spec.after(change.configuration))
+
+    def _roll_out(self, change):
+        spec = change.spec
+        self._configure_build(change)
+        steps = change.steps or (TIMED_STEPS if "rollout" in spec.settings else ())
+        # public-functions.md: a revision that adds authentication has no canary steps.
+        is_stricter = self.stable and CLOSED < spec.access < self.stable.spec.access
+        self._start(spec, steps if self.stable and not is_stricter else ())
+
+    def _start(self, spec, steps=(), place=None):
+        """rollouts.md: a new deployment replaces an unfinished rollout, and ends the previous one's watch."""
+        if self.stable:
+            self._abandon_for(self.stable)
+        self._note_access(spec)
+        self.history.append(Revision(spec, place or len(self.history) + 1))
+        self.steps, self.is_starting, self._is_timed = steps, True, "rollout" in spec.settings
+        self._is_withdrawn, self._watched_against = False, None
+
+    def _note_access(self, requested):
+        """public-functions.md: after a withdrawal, stricter access does not reopen the stable revision."""
+        if self.stable and not CLOSED < requested.access < self.stable.spec.access:
+            self.stable.was_withdrawn = requested.access == CLOSED
+
+    def _abandon_for(self, target):
+        """rollouts.md: a deployment that gives way to an earlier one is abandoned."""
+        if target.place < self.newest.place:
+            self._abandon_newest()
+
+    def _abandon_newest(self):
+        for revision in self.history:
+            revision.is_abandoned |= revision.place == self.newest.place
+
+    def _abort(self, target):
+        """public-functions.md: an automatic rollback never widens access.
+
+        Authentication that never took effect is rolled back too, but a withdrawal is not.
+        """
+        failed = self.newest
+        access = CLOSED if self.stable.was_withdrawn else self._running_spec.access
+        if target.is_abandoned and target.place < failed.place:  # a user has already rolled back from it
+            target = self.default_target or target
+        spec = target.spec.limited_to(access) if failed.has_worked or access == CLOSED else target.spec
+        if self.stable is failed and not CLOSED < spec.access < target.spec.access:
+            self.stable = target  # it has the traffic until the restored revision is ready
+        self._abandon_newest()
+        self._start(spec, place=target.place)
+        self.newest.is_automatic = True
+
+    def _route(self):
+        """rollouts.md: a revision that gets all traffic is watched, unless an automatic rollback made it."""
+        if self.steps:
+            return
+        previous, self.stable = self.stable, self.newest
+        if previous and previous.place != self.newest.place and not self.newest.is_automatic:
+            self._watched_against = previous
+
+
+def _request(base, command):
+    steps = CANARY_STEPS if command.has("--canary") else ()
+    return Change(base.after(command), steps, command.has("--try"))
+
+
+def _configuration(revision):
+    """The settings that `history` shows. The limits of Jobs are not among them."""
+    return {name: value for name, value in revision.spec.settings.items() if name != "jobs"}
+
+
+class Model:
+    """The functions of one tenant, in all its stages. They share nothing but the environment (stages.md)."""
+
+    def __init__(self):
+        self.environment = Environment()
+        self.functions = {}
+
+    def function(self, target):
+        if target not in self.functions:
+            self.functions[target] = Function(self.environment)
+        return self.functions[target]
+
+    def change_environment(self, command):
+        environment = self.environment
+        match command.name:
+            case "gate":
+                environment.gate = command.argument
+            case "quota":
+                name, limit = command.argument.split("=")
+                environment.quotas[name] = int(limit)
+            case "placement":
+                environment.placement = "kata" if environment.placement == "gvisor" else "gvisor"
+            case "isolation":
+                environment.isolates_tenants = not environment.isolates_tenants
+
+    def accepts(self, command):
+        """Whether the platform must accept a command that its function allows."""
+        function = self.functions[command.target]
+        if command.name == "rollback" and not (command.argument or function.default_target):
+            return False
+        return not self._exceeds_quota(function, command)
+
+    def _exceeds_quota(self, function, command):
+        """tenants.md: only a change that increases the usage of a quota can be rejected."""
+        for name, limit in self.environment.quotas.items():
+            changed = copy.deepcopy(function)
+            changed.apply(command)
+            increase = changed.usage[name] - function.usage[name]
+            used = sum(other.usage[name] for other in self.functions.values())
+            if increase > 0 and used + increase > limit:
+                return True
+        return False

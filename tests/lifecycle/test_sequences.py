@@ -1,0 +1,102 @@
+"""Sequences that protect one rule each. Every property of the model is checked in all of them.
+
+When the search finds a fault, add its sequence here, under the rule that it broke.
+"""
+
+import pytest
+
+from tests.lifecycle.checker import play
+from tests.lifecycle.commands import parse, show
+
+SEQUENCES = {
+    # Settings
+    "a rollback restores which settings come from the file": (
+        "deploy v1 file:A=1; deploy v1; rollback; deploy v1",
+        "deploy v1 file:A=1 file:cron=1; deploy crash; deploy v2 file:A=2",
+        "deploy v1 --A=3; deploy v1 --unset=A file:A=1; rollback; deploy v2",
+        "deploy v1 file:handler=other; deploy crash; deploy v1",
+        "deploy v1 file:http=public; deploy v2; rollback; deploy v2",
+    ),
+    "a change that does not go live leaves no settings": (
+        "deploy v1 file:A=1 file:jobs=60; deploy broken --B=wrong --try; deploy v2",
+        "deploy v1; deploy v2 --B=wrong --try --no-wait; deploy v3",
+        "deploy v1; deploy v2 --B=wrong --no-wait; cancel; deploy v3",
+        "deploy v1; deploy wrong file:runtime=3.12 file:jobs=60 --try; deploy v1",
+    ),
+    "a tested change owns its settings": ("deploy v1; deploy v1 file:handler=other --try; deploy v1",),
+    "a rollback restores the runtime and the jobs": (
+        "deploy v1; deploy v1 --runtime=3.11; rollback; deploy v2",
+        "deploy v1 file:jobs=60; deploy v2; rollback",
+        "deploy v1 file:runtime=3.12; delete; restore; deploy v2",
+    ),
+    "a flag overrides the file until it is reset": (
+        "deploy v1 --runtime=3.11; deploy v1 file:runtime=3.12; deploy v1 file:runtime=3.12 --runtime=auto",
+        "deploy v1 --handler=third; deploy v1 file:handler=other; deploy v1 --handler=auto",
+        "deploy v1 --max=5 --A=3; deploy v1 file:max=3 file:A=1; deploy v1 file:max=3 --max=auto --unset=A",
+    ),
+    "settings without code apply now and to the build later": (
+        "deploy v1; deploy v2 --B=crash --no-wait; configure --A=3",
+        "deploy v1; deploy v2 --no-wait; configure --B=wrong --try",
+    ),
+    "a retry has the settings of its build": ("deploy v1; deploy flaky --B=1 --canary; configure --A=3; retry",),
+    # Traffic
+    "a replaced canary gains no traffic": (
+        "deploy v1; deploy v2 --canary; deploy v3",
+        "deploy v1; deploy v2 --canary; deploy v2 --canary --max=5 --no-wait; promote 50",
+    ),
+    "a timed canary takes one step after each pause": (
+        "deploy v1; deploy v2 file:rollout=timed; wait; restart; wait",
+    ),
+    "an abandoned deployment is no default target": (
+        "deploy v1; deploy v2; rollback; restart; rollback",
+        "deploy v1; deploy v2 --canary; deploy v3 --canary; rollback",
+    ),
+    "the suggested rollback is the default one": ("deploy v1; deploy v2; restart; deploy v2 file:cron=1",),
+    "a deployment is watched for errors until its watch ends": (
+        "deploy v1; deploy errors; restart; traffic",
+        "deploy errors; deploy v2; rollback; traffic",
+        "deploy v1; deploy errors; wait; traffic",
+    ),
+    # Instances
+    "a restart replaces all instances": (
+        "deploy v1; restart --no-wait; deploy v1 --max=5 --canary",
+        "deploy v1 file:secret=1; deploy v2 --canary; rotate",
+    ),
+    "a change of the environment reaches all instances": (
+        "deploy v1; placement --no-wait; wait",
+        "deploy v1; gate changes; isolation --no-wait; deploy v2",
+        "deploy v1; placement; deploy v2 --canary; isolation",
+    ),
+    # Public addresses
+    "a withdrawn address stays closed": (
+        "deploy v1 file:http=public; deploy broken; configure --A=3",
+        "deploy v1 file:http=public; deploy crash",
+        "deploy v1 file:http=public; deploy v1 --no-wait; deploy bare file:http=token",
+    ),
+    "authentication applies to all traffic and survives an automatic rollback": (
+        "deploy v1 file:http=public; deploy errors file:http=token --canary; traffic",
+    ),
+    "an image without the wrapper is never public": (
+        "deploy v1 --image file:http=token; deploy bare file:http=token",
+    ),
+    # Tenants and gates
+    "stages share nothing but the quota": (
+        "deploy v1 file:cron=1; deploy v2 @preview file:cron=1; quota functions=2; deploy v1 @staging",
+        "quota instances=20; deploy v1; deploy v1 @staging --max=15; deploy v1 --max=5; deploy v1 @other",
+    ),
+    "a failed build needs no approval": ("deploy v1; gate changes; deploy broken; approve",),
+}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param(text, id=f"{rule.replace(' ', '_')}-{number}")
+        for rule, texts in SEQUENCES.items()
+        for number, text in enumerate(texts, 1)
+    ],
+)
+def test_sequence_breaks_no_property(text):
+    played, violation = play(parse(text))
+    assert violation is None, f"after {show(played)}"
+    assert show(played) == text, "a command was skipped"
