@@ -68,6 +68,8 @@ class Checker:
         if command.name == "gate":  # approvals.md: a build that started before the gate needs an approval
             is_busy = any(function.is_building or function.testing for function in functions)
             return not (is_busy or self.model.environment.gate)
+        if command.name == "quota":
+            return command.argument.partition("=")[0] not in self.model.environment.quotas
         if command.name in (*ENVIRONMENT_COMMANDS, "wait"):
             return True
         if command.name == "resend":

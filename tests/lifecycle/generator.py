@@ -33,22 +33,25 @@ _FEATURES = (
     ("file:http=public", "file:http=token", "file:http=internal", "rotate"),
     ("file:http=public", "file:http=token", "errors", "traffic"),
     ("file:http=public", "file:http=token", "--image", "bare"),
-    ("file:http=public", "broken"),
+    ("file:http=public", "file:http=token", "broken", "crash"),
     ("--image",),
     ("configure", "--B=1"),
     ("configure", "--B=crash", "--A=3"),
     ("broken", "--B=1"),
     ("flaky", "retry", "--B=1"),
-    ("--no-wait", "cancel", "retry"),
+    ("--no-wait", "cancel", "retry", "--B=1"),
     ("--try", "wrong", "promote-trial", "discard"),
     ("--try", "--B=wrong", "configure", "discard"),
     ("--try", "db", "--B=1"),
-    ("errors", "traffic"),
+    ("--canary", "promote 30", "restart", "--no-wait"),
+    ("errors", "traffic", "restart"),
+    ("errors", "traffic", "rollback", "--image"),
     ("errors", "traffic", "wait"),
     ("rollback 1", "rollback 2", "rollback 3"),
     ("delete", "restore"),
     ("resend",),
-    ("placement",),
+    ("placement", "--no-wait"),
+    ("placement", "isolation", "--canary"),
     ("isolation",),
     ("gate changes", "approve", "reject"),
     ("gate changes", "approve", "broken"),
@@ -56,6 +59,7 @@ _FEATURES = (
     ("@staging", "file:secret=1", "rotate"),
     ("@preview", "file:cron=1"),
     ("@other", "quota instances=20", "--max=5", "--max=15"),
+    ("@other", "quota instances=20", "--max=15", "--try", "--B=1"),
     ("@other", "@staging", "quota functions=2", "delete", "restore"),
 )
 
@@ -81,7 +85,7 @@ class Generator:
 
     def next_command(self):
         rng = self._random
-        is_deployment = not self._commands or rng.random() < 0.4
+        is_deployment = not self._commands or rng.random() < 0.3
         name, words = Command("deploy") if is_deployment else rng.choice(self._commands)
         if name == "deploy":
             words = (rng.choice(self._code), *self._choose(self._file, 0.5), *self._choose(self._flags, 0.4))
@@ -106,4 +110,4 @@ class Generator:
 def generate(seed, without=()):
     """Return a seed's sequence. It is longer than LENGTH, because some commands will be skipped."""
     generator = Generator(random.Random(seed), without)
-    return [generator.first_command(), *(generator.next_command() for _ in range(4 * LENGTH))]
+    return [generator.first_command(), *(generator.next_command() for _ in range(6 * LENGTH))]

@@ -34,15 +34,26 @@ SEQUENCES = {
         "deploy v1 --handler=third; deploy v1 file:handler=other; deploy v1 --handler=auto",
         "deploy v1 --max=5 --A=3; deploy v1 file:max=3 file:A=1; deploy v1 file:max=3 --max=auto --unset=A",
     ),
+    "a prebuilt image follows the rules for settings": (
+        "deploy v2 file:handler=other; deploy v1 --image",
+        "deploy v1 --image file:cron=1; deploy v1 --image",
+        "deploy v1; deploy v2 --image --runtime=3.11; deploy v3 file:runtime=3.12",
+    ),
     "settings without code apply now and to the build later": (
         "deploy v1; deploy v2 --B=crash --no-wait; configure --A=3",
         "deploy v1; deploy v2 --no-wait; configure --B=wrong --try",
     ),
-    "a retry has the settings of its build": ("deploy v1; deploy flaky --B=1 --canary; configure --A=3; retry",),
+    "a retry has the settings of its build": (
+        "deploy v1; deploy flaky --B=1 --canary; configure --A=3; retry",
+        "deploy v1; deploy v2 --B=1 --no-wait; cancel; restart; retry",
+    ),
     # Traffic
     "a replaced canary gains no traffic": (
         "deploy v1; deploy v2 --canary; deploy v3",
         "deploy v1; deploy v2 --canary; deploy v2 --canary --max=5 --no-wait; promote 50",
+    ),
+    "a promotion waits for a canary that restarts": (
+        "deploy v1; deploy v2 --canary; restart --no-wait; promote 30",
     ),
     "a timed canary takes one step after each pause": (
         "deploy v1; deploy v2 file:rollout=timed; wait; restart; wait",
@@ -50,6 +61,7 @@ SEQUENCES = {
     "an abandoned deployment is no default target": (
         "deploy v1; deploy v2; rollback; restart; rollback",
         "deploy v1; deploy v2 --canary; deploy v3 --canary; rollback",
+        "deploy v1; deploy v2; rollback --no-wait; deploy errors --image; traffic",
     ),
     "the suggested rollback is the default one": ("deploy v1; deploy v2; restart; deploy v2 file:cron=1",),
     "a deployment is watched for errors until its watch ends": (
@@ -71,6 +83,7 @@ SEQUENCES = {
     "a withdrawn address stays closed": (
         "deploy v1 file:http=public; deploy broken; configure --A=3",
         "deploy v1 file:http=public; deploy crash",
+        "deploy v1 file:http=public; deploy broken; restart; deploy crash file:http=token",
         "deploy v1 file:http=public; deploy v1 --no-wait; deploy bare file:http=token",
     ),
     "authentication applies to all traffic and survives an automatic rollback": (
@@ -83,6 +96,9 @@ SEQUENCES = {
     "stages share nothing but the quota": (
         "deploy v1 file:cron=1; deploy v2 @preview file:cron=1; quota functions=2; deploy v1 @staging",
         "quota instances=20; deploy v1; deploy v1 @staging --max=15; deploy v1 --max=5; deploy v1 @other",
+    ),
+    "a change in a replay test counts toward the quota": (
+        "quota instances=20; deploy v1; deploy v1 @other; deploy v1 --max=15 --B=1 --try",
     ),
     "a failed build needs no approval": ("deploy v1; gate changes; deploy broken; approve",),
 }

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from automation.app import Automation
-from automation.assembly import create_reconciler, create_replay_test_watcher, create_stack_cleanup
+from automation.assembly import create_reconciler, create_replay_test_watcher
 from automation.errors import PlatformError
 from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
@@ -62,7 +62,6 @@ class World(Backends):
         self._rollouts = RolloutWatcher(deps.rollouts, observe, deps.clock, self, self._process)
         self._tests = create_replay_test_watcher(deps, observe)
         self._reconciler = create_reconciler(deps, observe)
-        self._cleanup = create_stack_cleanup(deps, observe)
 
     def controller(self, target):
         if target not in self._controllers:
@@ -152,7 +151,6 @@ class World(Backends):
         for _ in range(2):
             self._run_task(self._reconciler)
             self.scheduler.run(RECONCILER_SECONDS)
-        self._run_task(self._cleanup)
 
     def wait(self):
         self.scheduler.run(WAIT_SECONDS)
