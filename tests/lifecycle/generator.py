@@ -11,6 +11,8 @@ LENGTH = 8
 """Number of commands that a generated sequence runs. Those that make no sense at their turn do not count."""
 
 _CODE = ("v1", "v2", "v3", "broken", "flaky", "crash", "bare", "errors", "wrong", "db")
+_REPEATABLE = ("rollback", "wait", "approve")
+"""Commands that may be used twice between deployments. Repeating others would only waste a sequence."""
 _FREQUENT_FEATURES = (
     ("--canary", "promote 30", "promote --all"),
     ("--no-wait",),
@@ -79,15 +81,20 @@ class Generator:
         )
         options = (*self._code, *self._file, *self._flags, *self._targets)
         self._commands = [parse(word)[0] for word in words if word not in options]
+        self._commands += [command for command in self._commands if command.name in _REPEATABLE]
+        self._unused = list(self._commands)
+        """The commands that have not been used since the last deployment."""
 
     def first_command(self):
         return Command("deploy", ("v1", *self._choose(self._file, 0.5)))
 
     def next_command(self):
         rng = self._random
-        is_deployment = not self._commands or rng.random() < 0.3
-        name, words = Command("deploy") if is_deployment else rng.choice(self._commands)
-        if name == "deploy":
+        is_deployment = not self._unused or rng.random() < 0.25
+        rng.shuffle(self._unused)
+        name, words = Command("deploy") if is_deployment else self._unused.pop()
+        if is_deployment:
+            self._unused = list(self._commands)
             words = (rng.choice(self._code), *self._choose(self._file, 0.5), *self._choose(self._flags, 0.4))
         elif name == "configure":
             needs_code = ("--runtime", "--handler", "--image")

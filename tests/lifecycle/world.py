@@ -57,6 +57,7 @@ class World(Backends):
         self.settings = _create_settings(environment)
         self._process = self.network.background = Process(self.scheduler, "control plane")
         self._deps = deps = self.connect(self._process)
+        deps.outbox = None  # Sending events doubles the writes. The fault simulation covers it.
         self._automation = Automation(deps)
         observe = self._automation.process_observation
         self._rollouts = RolloutWatcher(deps.rollouts, observe, deps.clock, self, self._process)
