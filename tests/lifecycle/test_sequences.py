@@ -100,6 +100,9 @@ SEQUENCES = {
     "a change in a replay test counts toward the quota": (
         "quota instances=20; deploy v1; deploy v1 @other; deploy v1 --max=15 --B=1 --try",
     ),
+    "one approval covers the build and its rollout": (
+        "deploy v1 file:http=public; gate changes; deploy v3; approve",
+    ),
     "a failed build needs no approval": ("deploy v1; gate changes; deploy broken; approve",),
 }
 
