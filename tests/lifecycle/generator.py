@@ -19,6 +19,8 @@ _FREQUENT_FEATURES = (
     ("rollback", "v3"),
     ("restart",),
     ("crash",),
+    ("errors", "traffic"),
+    ("broken", "--B=1"),
 )
 """Features that interact with nearly all others."""
 _FEATURES = (
@@ -39,13 +41,14 @@ _FEATURES = (
     ("--image",),
     ("configure", "--B=1"),
     ("configure", "--B=crash", "--A=3"),
-    ("broken", "--B=1"),
     ("flaky", "retry", "--B=1"),
     ("--no-wait", "cancel", "retry", "--B=1"),
     ("--try", "wrong", "promote-trial", "discard"),
     ("--try", "--B=wrong", "configure", "discard"),
     ("--try", "db", "--B=1"),
     ("--canary", "promote 30", "restart", "--no-wait"),
+    ("restart", "rollback", "v3"),
+    ("file:runtime=3.12", "delete", "restore", "rollback"),
     ("errors", "traffic", "restart"),
     ("errors", "traffic", "rollback", "--image"),
     ("errors", "traffic", "wait"),
@@ -71,7 +74,7 @@ class Generator:
 
     def __init__(self, rng, without=(), *, always=()):
         self._random = rng
-        features = [always, *(feature for feature in _FREQUENT_FEATURES if rng.random() < 0.4)]
+        features = [always, *(feature for feature in _FREQUENT_FEATURES if rng.random() < 0.35)]
         features += rng.sample(_FEATURES, rng.randint(2, 4))
         words = dict.fromkeys(word for feature in features for word in feature)
         words = [word for word in words if not word.startswith(tuple(without))]
@@ -85,12 +88,14 @@ class Generator:
         self._unused = list(self._commands)
         """The commands that have not been used since the last deployment."""
 
-    def first_command(self):
-        return Command("deploy", ("v1", *self._choose(self._file, 0.5)))
+    def first_commands(self):
+        """Return one or two plain deployments, because most commands need a history."""
+        code = ("v1", "v2")[: self._random.randint(1, 2)]
+        return [Command("deploy", (name, *self._choose(self._file, 0.5))) for name in code]
 
     def next_command(self):
         rng = self._random
-        is_deployment = not self._unused or rng.random() < 0.25
+        is_deployment = not self._unused or rng.random() < 0.2
         rng.shuffle(self._unused)
         name, words = Command("deploy") if is_deployment else self._unused.pop()
         if is_deployment:
@@ -117,4 +122,4 @@ class Generator:
 def generate(seed, without=()):
     """Return a seed's sequence. It is longer than LENGTH, because some commands will be skipped."""
     generator = Generator(random.Random(seed), without)
-    return [generator.first_command(), *(generator.next_command() for _ in range(6 * LENGTH))]
+    return [*generator.first_commands(), *(generator.next_command() for _ in range(6 * LENGTH))]

@@ -229,6 +229,7 @@ class Function:
             "cancel": self.is_building,
             "retry": self._build and not self.is_building,
             "restore": self._deleted,
+            "traffic": self.stable and any(has(pod, "errors") for pod, _ in self.traffic_limits),
         }
         return bool(conditions.get(command.name, self.stable))
 
