@@ -57,6 +57,7 @@ SEQUENCES = {
     ),
     "a timed canary takes one step after each pause": (
         "deploy v1; deploy v2 file:rollout=timed; wait; restart; wait",
+        "deploy v1; deploy v2 file:rollout=timed; wait; promote 30; wait",
     ),
     "an abandoned deployment is no default target": (
         "deploy v1; deploy v2; rollback; restart; rollback",
