@@ -108,14 +108,16 @@ def start_rollout(
 ) -> FunctionState:
     """Return the state with a new deployment, and the current one moved to the history.
 
-    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, if the
-    stable revision admits callers that the new one rejects, or if the stable revision has failed to restart.
+    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, or if the
+    stable revision is identical, admits callers that the new one rejects, or has failed to restart.
     """
     policy, unfinished = _policy_of(deployment, transition.policy), _unfinished_rollout(state)
     rollout = _rollout_from_stable(state, policy, transition.now)
     stable = state.find_deployment(rollout.stable) if rollout.stable else None
     is_stable_down = bool(unfinished and unfinished.failure and not unfinished.stable_revision)
-    at_once = at_once or is_stable_down or not rollout.stable or access.restricts_access(deployment, stable)
+    is_like_stable = stable is not None and deployment.runs_as(stable)
+    at_once = at_once or is_stable_down or is_like_stable or not rollout.stable
+    at_once = at_once or access.restricts_access(deployment, stable)
     if unfinished and stable:
         state = revisions.abandon_for(state, stable)
     deployment = replace(deployment, restarts=0, is_withdrawn=False)
@@ -510,7 +512,7 @@ def _set_traffic_percent(
     state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime
 ) -> FunctionState:
     """Set the newest deployment's traffic percentage. 100% completes the rollout."""
-    steps = tuple(step for step in rollout.steps if step > percent)
+    steps = tuple(step for step in rollout.canary_steps if step > percent)
     if rollout.step_at is None:
         is_stable_latest = rollout.percent > 0 and not rollout.awaits_stable
         if rollout.awaits_stable:

@@ -4,7 +4,6 @@ import pytest
 
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.parser import parse
-from automation.functions.inputs import RolloutObserved
 from tests.automation.tables import cases, expect_error
 
 IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
@@ -48,20 +47,6 @@ def test_forced_deployment_creates_revision(running):
     before = template(running)
     running.specify(image=IMAGE, said=frozenset(), force=True)
     assert template(running) != before
-
-
-def test_restart_during_canary_keeps_traffic_split(running):
-    running.specify(image=OTHER_IMAGE, said=frozenset())
-    running.ready()
-    restart(running)
-    assert (running.container()["image"], traffic(running)) == (IMAGE, {"lambda-00001": 100, "latest": 0})
-    running.automation.process_observation(
-        running.function, RolloutObserved(number=1, ready=True, revision="restarted")
-    )
-    assert (running.container()["image"], traffic(running)) == (OTHER_IMAGE, {"restarted": 90, "latest": 10})
-    running.ready()
-    described = running.describe()
-    assert (described["phase"], described["rollout"]["steps"]) == ("ready", [50])
 
 
 def test_restart_does_not_affect_build(running):

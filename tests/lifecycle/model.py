@@ -396,7 +396,9 @@ class Function:
         steps = change.steps or (TIMED_STEPS if "rollout" in spec.settings else ())
         # public-functions.md: a revision that adds authentication has no canary steps.
         is_stricter = self.stable and CLOSED < spec.access < self.stable.spec.access
-        self._start(spec, steps if self.stable and not is_stricter else ())
+        # rollouts.md: neither has one that is identical to the stable revision.
+        differs = self.stable and spec.pod != self.stable.spec.pod
+        self._start(spec, steps if differs and not is_stricter else ())
 
     def _start(self, spec, steps=(), place=None):
         """rollouts.md: a new deployment replaces an unfinished rollout, and ends the previous one's watch."""

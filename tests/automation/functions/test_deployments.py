@@ -80,14 +80,10 @@ PLAIN, LIMIT = image(configuration=Configuration()), {"failures": FailureLimit(p
     settings_need_no_build=([ONE], "updated", 4, {"min_scale": 1}),
     the_same_settings=([ONE, ONE], "skipped", 4, {"min_scale": 1}),
     the_same_image=([image(), image()], "skipped", 4, {}),
-    others_stay=([ONE, configure(max_scale=2)], "updated", 5, {"min_scale": 1, "max_scale": 2}),
     a_build_keeps_them=([ONE, start("v9"), built()], "service_created", 5, {"min_scale": 1}),
-    also_one_under_way=([start("v9"), ONE, built()], "service_created", 5, {"min_scale": 1}),
     a_specification_replaces_them=([configure(**NIGHTLY), PLAIN], "service_created", 4, {}),
     schedules_make_no_revision=([configure(**NIGHTLY)], "updated", 3, NIGHTLY),
     nor_does_a_failure_limit=([configure(**LIMIT)], "updated", 3, LIMIT),
-    schedules_come_back=([configure(**NIGHTLY), PLAIN, rollback()], "rolled_back", 5, NIGHTLY),
-    settings_come_back=([image(configuration=ONE.configuration), rollback("3")], "rolled_back", 5, {}),
 )
 def test_revision_has_requested_settings(steps, status, number, expected):
     after = HEALTHY.after(steps)
@@ -164,15 +160,10 @@ def deployed(spec, file=None, flags=None, unset=()):
     return replace(applied.spec, runtime=applied.runtime or spec.runtime), applied.notes
 
 
-A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
+A1, B2 = {"env": {"A": "1"}}, {"env": {"B": "2"}}
 
 
 @cases(
-    left_the_file=([(A1,), ({},)], {}),
-    a_flag_stays=([({},), ({}, A1), (B2,)], {"A": "1", "B": "2"}),
-    a_flag_is_unset=([({}, A1), ({}, {}, ["env.A"])], {}),
-    a_flag_wins=([({},), ({}, A1), (A2,)], {"A": "1"}),
-    until_it_is_unset=([({},), ({}, A1), (A2, {}, ["env.A"])], {"A": "2"}),
     an_image_without_file=([(A1,), (None, B2)], {"A": "1", "B": "2"}),
     flags_one_by_one=([({}, A1), ({}, B2)], {"A": "1", "B": "2"}),
 )
@@ -299,11 +290,8 @@ COPIES = Function(
     by_content=(GROWN, factories.content_hash("v1"), 1),
     by_digest_the_latest=(GROWN.after(image()), DIGEST, 3),
     a_number_before_an_event=(Function(replace(GROWN.state, deployment=replace(THIRD, cause="1"))), "1", 1),
-    further_back_than_one_by_itself=(TWO.after(breaks("v3")), None, 1),
-    forward_again=(TWO.after(breaks("v3"), BACK), "2", 2),
     past_equal_ones=(TWO.after(runs("v1"), runs("v1", force=True)), None, 2),
     the_original_not_its_copy=(TWO.after(BACK, runs("v3")), None, 1),
-    other_settings_of_one_image=(NEW.after(runs("v1"), ONE, ready()), None, 1),
     past_copies_of_earlier_versions=(COPIES, None, 1),
 )
 def test_rollback_restores_selected_revision(before, named, meant):

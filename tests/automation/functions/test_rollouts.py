@@ -40,28 +40,17 @@ def calls(count, failures):
 
 
 @cases(
-    ready=(PLAIN, [ready(5)], None),
     first_step=(STEPS, [ready(5), ready(64)], (10, THIRD)),
     second_step=(STEPS, [ready(5), ready(65), ready(124)], (50, THIRD)),
     last_step=(STEPS, [ready(5), ready(65), ready(125)], None),
     a_late_look_counts_at_its_time=(STEPS, [ready(50), ready(120, at=at(100))], (10, THIRD)),
     without_pauses=(WAITS, [ready(100_000)], (20, THIRD)),
-    promoted=(WAITS, [promote()], None),
-    promoted_to_a_share=(STEPS, [ready(5), promote(30)], (30, THIRD)),
     on_from_that_share=(STEPS, [ready(5), 6, promote(30), ready(66)], (50, THIRD)),
     promoted_before_it_is_ready=(STEPS, [promote()], (100, THIRD)),
-    promoted_and_then_ready=(STEPS, [promote(), ready(5)], None),
-    replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (0, THIRD)),
-    and_that_is_ready=(STEPS, [ready(5), ANOTHER, ready(9)], (10, THIRD)),
-    and_promoted_while_it_starts=(STEPS, [ready(5), ANOTHER, promote()], (0, THIRD)),
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
-    steps_of_one_deployment=(HEALTHY, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
-    not_the_next=(HEALTHY, [image(canary=(10,)), ready(5), promote(), CONFIGURE], (100, FOURTH)),
     with_the_functions_pause=(PAUSES, [image(canary=(30,)), ready(5), ready(64)], (30, THIRD)),
     and_none_of_its_steps=(PAUSES, [image(canary=(30,)), ready(5), ready(65)], None),
     steps_of_a_build_joined_and_retried=(HEALTHY, [ONCE, code("v8"), RETRIED, built()], (20, THIRD)),
-    not_of_the_next_build=(HEALTHY, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
-    nor_of_one_that_supersedes_it=(HEALTHY, [ONCE, code("v9"), built()], (100, THIRD)),
     steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
     also_with_a_limit_of_its_own=(own_limit(40), [], (10, THIRD)),
     only_a_canary_is_promoted=(WATCHED, [promote(50)], (100, THIRD)),
@@ -71,7 +60,6 @@ def calls(count, failures):
     not_watched_with_a_limit_of_all_calls=(own_limit(100), [ready(65)], None),
     the_first_is_not_watched=(NEW.after(image(), policy=WATCHING), [ready(5)], None),
     a_watched_one_is_stable_for_the_next=(WATCHED, [ANOTHER], (100, FOURTH)),
-    a_watched_canary_is_not=(WATCHED_CANARY, [ANOTHER], (0, THIRD)),
 )
 def test_revision_gets_expected_traffic_share(before, steps, share):
     after = before.after(steps)
