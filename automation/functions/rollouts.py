@@ -351,7 +351,8 @@ def after_interruption(state: FunctionState, now: datetime.datetime) -> Function
     if not rollout.stable_revision:
         return replace(state, interrupted=deployment.number)
     paused = replace(rollout, percent=0, steps=rollout.canary_steps, step_at=None, began_at=now)
-    return replace(state, deployment=replace(deployment, revision=""), rollout=paused)
+    revision = deployment.revision if rollout.stable == deployment.number else ""
+    return replace(state, deployment=replace(deployment, revision=revision), rollout=paused)
 
 
 def record_service_loss(transition: Transition) -> Decision:

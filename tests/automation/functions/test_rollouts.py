@@ -50,7 +50,11 @@ def calls(count, failures):
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
     with_the_functions_pause=(PAUSES, [image(canary=(30,)), ready(5), ready(64)], (30, THIRD)),
     and_none_of_its_steps=(PAUSES, [image(canary=(30,)), ready(5), ready(65)], None),
-    steps_of_a_build_joined_and_retried=(HEALTHY, [ONCE, code("v8"), RETRIED, built()], (20, THIRD)),
+    steps_of_a_build_joined_and_retried=(
+        HEALTHY,
+        [ONCE, code("v8"), RETRIED, built(image_digest=f"sha256:{8:064}")],
+        (20, THIRD),
+    ),
     steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
     also_with_a_limit_of_its_own=(own_limit(40), [], (10, THIRD)),
     only_a_canary_is_promoted=(WATCHED, [promote(50)], (100, THIRD)),
