@@ -138,7 +138,17 @@ def start_build(transition: Transition) -> Decision:
     state = reused_images.choose_build_method(state, prepared, transition.now)
     reply = make_reply(state.function, build, reuses=bool(state.reuse))
     reply = replies.with_notes(reply, prepared, spec.configuration, is_new=transition.state.is_gone)
-    return transition.commit(state, reply, StoreContext(key=prepared.context_key))
+    store = StoreContext(key=prepared.context_key)
+    state, (*commands, send_reply) = transition.commit(state, reply, store)
+    # Another replica may still be removing this context. Once the build is recorded, no removal begins.
+    store_again = [store] if _may_be_removed(transition.state, prepared.content_hash) else []
+    return Decision(state, (*commands, *store_again, send_reply))
+
+
+def _may_be_removed(state: FunctionState, content_hash: str) -> bool:
+    """Whether a recent deletion, or the end of a build of the same content, has removed its context."""
+    was_built = any(handled.fields.get("content_hash") == content_hash for handled in state.handled)
+    return was_built or state.deleted_at is not None
 
 
 def _with_code(base: Spec, spec: Spec, prepared: PreparedBuild) -> Spec:

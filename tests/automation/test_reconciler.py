@@ -194,6 +194,20 @@ def test_deletion_keeps_context_of_next_build(world):
     assert world.contexts() == [world.recorded.build.context_key]
 
 
+def test_build_restores_context_that_a_late_cleanup_removed(world):
+    world.start()
+    key, up = world.recorded.build.context_key, world.engine.up
+    world.do(world.delete())
+
+    def after_late_cleanup(*arguments, **options):
+        world.store.remove_context(key)
+        return up(*arguments, **options)
+
+    world.engine.up = after_late_cleanup
+    world.start()
+    assert world.contexts() == [key]
+
+
 @pytest.mark.virtual_clock
 def test_record_removal_blocks_concurrent_deployment(running):
     running.do(running.delete())

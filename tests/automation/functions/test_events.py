@@ -62,7 +62,7 @@ def with_aborted_build(status):
     a_retry_of_what_runs=(running, start("v0", retry=True), "ready", "skipped", "apply"),
     after_failure=(broken, start(), "building", "started", "store apply"),
     after_cancellation=(cancelled, start(), "building", "started", "store apply"),
-    after_deletion=(deleted, start(), "building", "started", "store apply"),
+    after_deletion=(deleted, start(), "building", "started", "store apply store"),
     success=(building, SUCCESS, "ready", "service_created", "apply"),
     success_after_failure=(broken, SUCCESS, "ready", "service_created", "apply"),
     success_by_image_alone=(building, BY_IMAGE_ALONE, "ready", "service_created", "apply"),
