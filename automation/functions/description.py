@@ -101,7 +101,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "event_id": deployment.cause or None,
         "restored": state.original_number(deployment) if deployment.restored else None,
         "restarted": deployment.restarts or None,
-        "abandoned": deployment.is_abandoned,
+        "abandoned": revisions.is_abandoned(state, deployment),
         "reason": deployment.reason or None,
         "by": author.name or None,
         "approved_by": author.approver or None,

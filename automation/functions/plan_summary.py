@@ -64,7 +64,9 @@ def summarize_plan(
             )
         )
         baseline = old.configuration if old else defaults
-        lines += _code_lines(old, new, code, rebuilt=decided is not after_build)
+        runtime_lines = [*_runtime_lines(old, new)]
+        lines += _code_lines(old, new, code, rebuilt=decided is not after_build and not runtime_lines)
+        lines += runtime_lines
         if new.serves and not (old and old.serves == new.serves):
             is_changed = old is not None and old.handler != new.handler
             lines.append(SummaryLine(about="serves", text=new.serves, attention=is_changed))
@@ -225,6 +227,12 @@ def _replacement_lines(
                 text=f"{step.kind} {step.id}, which is deleted and recreated{reason}",
                 attention=True,
             )
+
+
+def _runtime_lines(old: Deployment | None, new: Deployment) -> Iterator[SummaryLine]:
+    before, after = old and old.spec.runtime, new.spec.runtime
+    if before and after and before != after:
+        yield SummaryLine(about="runtime", text=f"changes from {before} to {after}", attention=True)
 
 
 def _code_lines(

@@ -43,21 +43,28 @@ def abandon_for(state: FunctionState, target: Deployment) -> FunctionState:
     return replace(state, deployment=replace(newest, is_abandoned=True))
 
 
+def is_abandoned(state: FunctionState, deployment: Deployment) -> bool:
+    """Return whether a revision was abandoned. The mark may be on a later copy of it."""
+    original = state.original_number(deployment)
+    return any(
+        later.is_abandoned and later.number >= deployment.number and state.original_number(later) == original
+        for later in state.deployments
+    )
+
+
 def default_target(state: FunctionState) -> Deployment | None:
     """Return the last deployment before the newest one that has worked, differs and is not abandoned.
 
     A restored or restarted deployment keeps its original place, so each further rollback goes further back.
     """
-    newest, abandoned = state.deployment, set[int]()
+    newest = state.deployment
     if newest is None:
         return None
     place = state.original_number(newest)
     for deployment in reversed(state.previous):
-        original = state.original_number(deployment)
-        if deployment.is_abandoned:
-            abandoned.add(original)
-        is_good = deployment.ready_at and not deployment.failure and original not in abandoned
-        if is_good and deployment.number < place and not deployment.runs_as(newest):
+        has_worked = deployment.ready_at and not deployment.failure
+        is_other = deployment.number < place and not deployment.runs_as(newest)
+        if has_worked and is_other and not is_abandoned(state, deployment):
             return deployment
     return None
 
@@ -77,7 +84,7 @@ def rollback_target(state: FunctionState, event: FunctionRollback) -> Deployment
         return target
     original = state.original_number(state.deployment)
     others = ", ".join(
-        f"{deployment.number}{_describe_health(deployment)}"
+        f"{deployment.number}{_describe_health(state, deployment)}"
         for deployment in state.previous
         if state.original_number(deployment) == deployment.number != original
     )
@@ -89,10 +96,12 @@ def rollback_target(state: FunctionState, event: FunctionRollback) -> Deployment
     )
 
 
-def _describe_health(deployment: Deployment) -> str:
+def _describe_health(state: FunctionState, deployment: Deployment) -> str:
     if deployment.failure:
         return " (failed)"
-    return " (never became ready)" if not deployment.ready_at else " (abandoned)" * deployment.is_abandoned
+    if not deployment.ready_at:
+        return " (never became ready)"
+    return " (abandoned)" if is_abandoned(state, deployment) else ""
 
 
 def _find_named(state: FunctionState, revision: str) -> Deployment:

@@ -98,7 +98,7 @@ def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[
         return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
     if not revision["ready_at"]:
         return "never became ready"
-    if is_abandoned(description, revision["revision"]):
+    if revision.get("abandoned"):
         return "was abandoned"
     deployment = deployed_revision(description, revision["revision"])
     is_restarted = deployed_revision(description, description["revision"]) == deployment
@@ -253,15 +253,6 @@ def original_revision(description: Mapping[str, Any], number: int | None) -> int
     """Return the revision whose code and settings a restart or a rollback runs, or else `number`."""
     entries = (entry for entry in description["revisions"] if entry["revision"] == number)
     return next((entry.get("restarted") or entry["restored"] for entry in entries), None) or number
-
-
-def is_abandoned(description: Mapping[str, Any], number: int) -> bool:
-    """Return whether a revision's deployment was abandoned. Only its last restart may have the mark."""
-    deployment = deployed_revision(description, number)
-    return any(
-        entry.get("abandoned") and deployed_revision(description, entry["revision"]) == deployment
-        for entry in description["revisions"]
-    )
 
 
 def is_replacing_instances(description: Mapping[str, Any]) -> bool:

@@ -263,7 +263,7 @@ def why(args: Namespace, output: Output) -> None:
     authorship = {key: record.get(key) for key in ("by", "approved_by", "reason", "commit")}
     lifecycle = {
         "restart_of": record.get("restarted") and texts.deployed_revision(function, record["revision"]),
-        "abandoned": "yes" if record and texts.is_abandoned(function, record["revision"]) else None,
+        "abandoned": "yes" if record.get("abandoned") else None,
     }
     output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **lifecycle, **provenance}))))
 

@@ -155,7 +155,6 @@ _ENVIRONMENT.globals.update(
     deployed_revision=texts.deployed_revision,
     differences=texts.differences,
     intention=texts.describe_intent,
-    is_abandoned=texts.is_abandoned,
     of_letter=letter_texts,
     original_revision=texts.original_revision,
     program="kn-lambda",

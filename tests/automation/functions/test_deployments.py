@@ -63,7 +63,7 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
         TWO.after(breaks("v3"), BACK),
         rollback(),
         {},
-        "settings of revision 1); … revisions instead: 2, 3 (failed)",
+        "settings of revision 1); … revisions instead: 2 (abandoned), 3 (failed)",
     ),
     (GROWN, rollback("9"), {}, "'9' not found in tp1/parser1; allowed: 1 (event e1), 2"),
 )

@@ -164,7 +164,7 @@ def test_traffic_stays_with_the_deployment_during_a_restart(function, percentage
 
 def test_abandoned_deployment_includes_its_restarts():
     description = RESTARTED.after(rollback()).described
-    assert [texts.is_abandoned(description, number) for number in (1, 2, 3, 4)] == [False, True, True, False]
+    assert [one["abandoned"] for one in reversed(description["revisions"])] == [False, True, True, False]
 
 
 def test_revision_keeps_its_traffic_while_its_instances_are_replaced_in_place():

@@ -35,7 +35,11 @@ def test_changed_code_is_not_upgrade_only(upgraded):
 
 
 def test_changed_runtime_is_not_upgrade_only(upgraded):
-    assert not plan(upgraded, runtime="python3.12")["upgrade_only"]
+    fields = plan(upgraded, runtime="python3.12")
+
+    lines = {line["about"]: line["text"] for line in fields["summary"]}
+    assert not fields["upgrade_only"]
+    assert (lines["code"], lines["runtime"]) == ("unchanged", "changes from python3.14 to python3.12")
 
 
 def test_changed_settings_are_not_upgrade_only(upgraded):
