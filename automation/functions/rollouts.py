@@ -383,10 +383,10 @@ def observe(transition: Transition) -> Decision:
     if rollout is not None and rollout.awaits_stable:
         return _apply_if_changed(state, _observe_stable_restart(state, rollout, observation, transition.now))
     if observation.ready:
-        ready_at = (deployment.ready_at if deployment.revision else None) or transition.now
         # A revision at 0% counts as ready once it has its traffic. A public one must be known as ready first.
         is_held = rollout is not None and rollout.percent == 0 and not deployment.configuration.public
-        ready_at = deployment.ready_at if is_held else ready_at
+        was_ready = deployment.revision and deployment.ready_at
+        ready_at = deployment.ready_at if is_held or was_ready else transition.now
         deployment = replace(deployment, revision=observation.revision, ready_at=ready_at)
     after = replace(state, deployment=deployment)
     if observation.ready and access.needs_probe(state):
