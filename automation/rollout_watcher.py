@@ -422,7 +422,12 @@ def revisions_without_traffic(service: Json) -> frozenset[str]:
         (target.get("revisionName"), target.get("percent"))
         for target in service["status"].get("traffic") or ()
     ]
-    return frozenset(name for name, _ in targets if name) - {name for name, percent in targets if percent}
+    # The latest revision may wait at 0% for its traffic.
+    needed = {
+        service["status"].get("latestReadyRevisionName"),
+        *(name for name, percent in targets if percent),
+    }
+    return frozenset(name for name, _ in targets if name) - needed
 
 
 def service_observation(service: Json) -> RolloutObserved | None:

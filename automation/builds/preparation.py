@@ -277,22 +277,23 @@ class RuntimeChoice(NamedTuple):
 def choose_runtime(
     code: Mapping[str, bytes],
     detected: DetectedHandler,
-    last: Build | Deployment | None,
+    request: CodeRequest,
     settings: AutomationSettings,
     previous_constraints: Callable[[Build | Deployment, DetectedHandler], list[VersionConstraint]],
 ) -> RuntimeChoice:
     """Return the version to build on.
 
-    `last` is what the new code replaces, and `previous_constraints` returns the constraints in its files.
+    `previous_constraints` returns the constraints in the files of what the new code replaces.
     Raises PlatformError.
     """
-    language = detected.language
+    language, last = detected.language, request.base
     image = settings.stack_image(language)
     stack_version = _known_version(language, language_versions.tag_version(image))
-    if language is GO or (image and not stack_version):
-        return RuntimeChoice(None)
     last_runtime = (last and last.spec.runtime) or ""
     last_version = last_runtime.removeprefix(language.name) if last_runtime.startswith(language.name) else ""
+    if language is GO or (image and not stack_version):
+        is_from_flag = last and last.spec.is_runtime_from_flag and not request.resets_runtime
+        return RuntimeChoice(last_runtime if is_from_flag and last_version else None)
     defaults = language_versions.LEGACY_DEFAULTS if last else language_versions.DEFAULTS
     preferred = last_version or stack_version or defaults[language.name]
     constraints = version_constraints(code, language, detected.entry)
@@ -302,7 +303,9 @@ def choose_runtime(
         for constraint in outdated_constraints(offered, constraints)
     )
     if all(constraint.accepts(preferred) for constraint in constraints) or (
-        last and _constraint_keys(constraints) == _constraint_keys(previous_constraints(last, detected))
+        last
+        and not request.resets_runtime
+        and _constraint_keys(constraints) == _constraint_keys(previous_constraints(last, detected))
     ):
         return RuntimeChoice(
             f"{language.name}{preferred}" if last_version or not image else None, unsupported_request
@@ -387,7 +390,7 @@ def prepare(
                 previous_constraints = partial(_constraints_of_build, event.function, store, settings)
                 located = replace(detected, entry=posixpath.join(folder, detected.entry))
                 runtime_name, requested = choose_runtime(
-                    all_files, located, request.base, settings, previous_constraints
+                    all_files, located, request, settings, previous_constraints
                 )
             tools = settings.toolchain(detected.language, runtime_name)
             runtime = build_context.Runtime(wrapper=wrappers[detected.language.name], tools=tools)

@@ -75,6 +75,10 @@ def has_old_instances(
 
     `outputs` are the stack's. `replaces_instances` means that the update to this state makes such a change.
     """
-    is_starting = state.rollout is not None and state.rollout.step_at is None
+    rollout = state.rollout
+    if rollout is None or rollout.has_arrived:
+        return False
+    # A canary's stable revision stays outdated if its new instances did not start.
+    is_pending = rollout.step_at is None or rollout.is_stable_outdated
     has_served = any(deployment.ready_at for deployment in state.deployments)
-    return is_starting and has_served and (replaces_instances or OLD_INSTANCES in outputs)
+    return is_pending and has_served and (replaces_instances or OLD_INSTANCES in outputs)

@@ -15,7 +15,7 @@ from automation.events.model import (
     FunctionDeploy,
 )
 from automation.events.scan_policy import Exposure
-from automation.functions import replies, reused_images, revisions, rollouts, setting_layers, spec_changes
+from automation.functions import replies, reused_images, rollouts, setting_layers, spec_changes
 from automation.functions.commands import ApplyStack, StoreContext
 from automation.functions.inputs import BuildAdmitted, CodeRequest, EventInput, ImageScanned, PreparedBuild
 from automation.functions.reconfiguration import reconfigure
@@ -77,6 +77,7 @@ def code_request(transition: Transition) -> CodeRequest | None:
         running=state.deployment.handler if state.deployment else "",
         kept=None if resets_handler else _deployment_to_keep(state),
         base=_runtime_source(state, request),
+        resets_runtime=setting_layers.RUNTIME in applied.gone,
     )
     return _retry_code_request(code, event, state) if isinstance(event, BuildStart) and event.retry else code
 
@@ -125,8 +126,6 @@ def start_build(transition: Transition) -> Decision:
     if running and running.content_hash == prepared.content_hash and not event.force:
         unchanged = replace(state, build=supersede(build, transition.now))
         return reconfigure(transition, unchanged, spec, prepared.handler)
-    if isinstance(event, BuildStart) and event.revision and (target := state.find_deployment(event.revision)):
-        state = revisions.abandon_for(state, target)  # a rollback whose image is gone
     build = _new_build(transition, prepared, spec)
     is_full = queue and not queue.has_capacity(state.function.owner)
     make_reply = replies.queued if request.waits and is_full else replies.started
@@ -195,7 +194,9 @@ def cancel_build(transition: Transition) -> Decision:
 
 
 def supersede(build: Build | None, now: datetime.datetime) -> Build | None:
-    """Return the build as superseded, unless it has succeeded."""
+    """Return the build as superseded, unless it has succeeded. A cancelled one keeps its status."""
+    if build and build.status is BuildStatus.CANCELLED:
+        return replace(build, is_replaced=True)
     if build is None or not (build.is_live or build.status is BuildStatus.FAILED):
         return build
     superseded = replace(build, status=BuildStatus.SUPERSEDED, completed_at=build.completed_at or now)
@@ -297,6 +298,14 @@ def _with_hash(hashes: tuple[str, ...], new_hash: str, state: FunctionState) -> 
     )
 
 
+def _restored_number(state: FunctionState, event: BuildRequest) -> int:
+    """Return the earlier deployment that an event rebuilds for a rollback, or 0."""
+    target = (
+        state.find_deployment(event.revision) if isinstance(event, BuildStart) and event.revision else None
+    )
+    return state.original_number(target) if target and not state.is_newest(target) else 0
+
+
 def _new_build(transition: Transition, prepared: PreparedBuild, spec: Spec) -> Build:
     function, meta, event = transition.state.function, prepared.event.meta, prepared.event
     build_id = _build_id(event)
@@ -310,6 +319,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild, spec: Spec) -> B
         image=prepared.image,
         handler=prepared.handler,
         spec=spec,
+        restores=_restored_number(transition.state, event),
         serves=prepared.serves,
         detection_version=prepared.detection_version,
         records=RecordSupport.KNOWN,
@@ -488,6 +498,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         records=build.records,
         deployed_at=transition.now,
         spec=build.spec,
+        restored=build.restores,
         origin=_origin(build, transition.state.reuse),
         architecture=build.architecture,
         reason=_reason(transition.state, build),

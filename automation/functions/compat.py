@@ -27,6 +27,7 @@ _SPEC_FIELDS: Final = ("handler", "jobs", "from_file")
 _CODE_FIELDS: Final = ("runtime", "is_runtime_from_flag")
 """The fields of a spec that stay true as long as the code is the same."""
 _MARKS: Final = ("restarts", "is_abandoned", "is_withdrawn")
+_BUILD_FIELDS: Final = ("spec", "restores", "is_replaced")
 _ROLLOUT_FIELDS: Final = ("is_stable_outdated", "watch")
 _LIVE: Final = ("queued", "running")
 _UNFINISHED: Final = (*_LIVE, "failed", "cancelled")
@@ -38,8 +39,8 @@ def write_record(record: Json, latest_spec: Json) -> None:
     additions: Json = {"checksum": _checksum(record, *_SPEC_FIELDS), "deployments": []}
     record["additions"] = additions
     if build := record.get("build"):
-        additions["build"] = {"key": build["job_name"], "spec": (spec := build.pop("spec"))}
-        build |= {"runtime": spec["runtime"]} if spec.get("runtime") else {}
+        build |= _pick(build["spec"], "runtime") if build["spec"].get("runtime") else {}
+        additions["build"] = {"key": build["job_name"], **_take(build, *_BUILD_FIELDS)}
     if rollout := record.get("rollout"):
         additions["rollout"] = {"key": _newest_number(record), **_take(rollout, *_ROLLOUT_FIELDS)}
     if removed := record.get("removed"):
@@ -99,7 +100,8 @@ def _deployments(record: Json) -> Iterator[tuple[int | str, Json]]:
 def _read_build(build: Json, addition: Json, latest: Json, *, is_changed: bool) -> None:
     """Give a build its spec. An earlier release has stored that on the function."""
     runtime = build.pop("runtime", "")
-    spec = addition["spec"] if addition.get("key") == build["job_name"] else {}
+    build |= _pick(addition, *_BUILD_FIELDS) if addition.get("key") == build["job_name"] else {}
+    spec = build.get("spec", {})
     is_current = spec and not (is_changed and build["status"] in _UNFINISHED)
     build["spec"] = spec if is_current else {"runtime": runtime, **_pick(spec, *_CODE_FIELDS), **latest}
 

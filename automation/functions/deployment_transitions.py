@@ -133,7 +133,6 @@ def rollback(transition: Transition) -> Decision:
         reply = replies.already_deployed(state, original)
         return transition.commit(next_state, _with_access_warning(reply, state, next_state))
     restored = replace(target, restored=original, reason=transition.reason)
-    next_state = revisions.abandon_for(next_state, target)
     state = rollouts.start_rollout(transition, next_state, restored, at_once=True)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 

@@ -44,7 +44,7 @@ class EnvironmentObservations:
     """Large event backlogs, by function, or by Trigger if it belongs to no function."""
     unknown: Sequence[str] = ()
     """Orphaned functions, which exist in the cluster but not in the state."""
-    lagging: Sequence[LaggingFunction] | None = None
+    lagging: Sequence[LaggingFunction] | None = ()
     """The functions that lag behind the environment's settings, or None if that is not known yet."""
     failing_tasks: Sequence[Json] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
@@ -89,7 +89,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         conditions += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
         ]
-    conditions += _lag_conditions(observed.lagging or ())
+    conditions += _lag_conditions(observed.lagging)
     conditions += [
         Condition(
             reason=Reason.TASK_FAILING,
@@ -117,10 +117,18 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             conditions += [
                 Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
             ]
-    return tuple(conditions)
+    return tuple(sorted(conditions, key=lambda condition: [*Level].index(condition.level)))
 
 
-def _lag_conditions(lagging: Sequence[LaggingFunction]) -> Iterator[Condition]:
+def _lag_conditions(lagging: Sequence[LaggingFunction] | None) -> Iterator[Condition]:
+    if lagging is None:
+        yield Condition(
+            reason=Reason.SETTINGS_PENDING,
+            level=Level.WAITS,
+            title="It is not known yet whether all functions have the environment's settings",
+            note="The control plane has not been able to compare all of them since it started.",
+        )
+        return
     if failed := [function for function in lagging if function.error]:
         errors = (f"{function.name}: {function.error}" for function in failed[:_MAX_NAMES])
         yield Condition(

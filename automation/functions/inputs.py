@@ -38,6 +38,8 @@ class CodeRequest:
     """The deployment whose detected entry point applies to the new code, if any."""
     base: Build | Deployment | None = None
     """What the new code replaces. It keeps the runtime of that. None if the function was never built."""
+    resets_runtime: bool = False
+    """Whether the project's files select the version even if they have not changed."""
     repeated: Build | None = None
     """The build whose context holds the code. None if the event contains or locates the code."""
 

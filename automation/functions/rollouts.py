@@ -108,18 +108,22 @@ def start_rollout(
 ) -> FunctionState:
     """Return the state with a new deployment, and the current one moved to the history.
 
-    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, or if the
-    stable revision is identical, admits callers that the new one rejects, or has failed to restart.
+    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, if it
+    replaces a rollout with a copy of the stable revision, or if the stable revision admits callers that the
+    new one rejects or has no instances that work.
     """
     policy, unfinished = _policy_of(deployment, transition.policy), _unfinished_rollout(state)
     rollout = _rollout_from_stable(state, policy, transition.now)
     stable = state.find_deployment(rollout.stable) if rollout.stable else None
-    is_stable_down = bool(unfinished and unfinished.failure and not unfinished.stable_revision)
-    is_like_stable = stable is not None and deployment.runs_as(stable)
+    is_stable_down = bool(unfinished and unfinished.failure and not rollout.stable_revision)
+    # The same tag may name another image by now.
+    is_like_stable = bool(unfinished and stable and "@" in deployment.image and deployment.runs_as(stable))
     at_once = at_once or is_stable_down or is_like_stable or not rollout.stable
     at_once = at_once or access.restricts_access(deployment, stable)
     if unfinished and stable:
         state = revisions.abandon_for(state, stable)
+    if deployment.restored:
+        state = revisions.abandon_for(state, deployment)
     deployment = replace(deployment, restarts=0, is_withdrawn=False)
     state = append(transition, replace(state, rollout=rollout), deployment)
     return _begin(state, () if at_once else steps or policy.steps, is_stable_latest=unfinished is None)
@@ -469,7 +473,13 @@ def _observe_stable_restart(
 ) -> FunctionState:
     """Return the state after an observation of the stable revision, which must start first."""
     if not observation.ready:
-        return replace(state, rollout=replace(rollout, failure=rollback_reason(rollout, observation, now)))
+        failure, stable = rollback_reason(rollout, observation, now), state.applied
+        has_run = any(earlier.ready_at and state.is_newest(earlier) for earlier in state.deployments)
+        if failure and stable and stable.revision and not has_run:
+            # A new canary may be the fix, so it shares the traffic with the instances that still serve.
+            waiting = replace(rollout, percent=0, steps=rollout.canary_steps, began_at=now, failure="")
+            return replace(state, rollout=replace(waiting, stable_revision=stable.revision))
+        return replace(state, rollout=replace(rollout, failure=failure))
     updated = [
         replace(earlier, revision=observation.revision) if earlier.number == observation.number else earlier
         for earlier in state.previous
@@ -526,7 +536,8 @@ def _set_traffic_percent(
     if watch := rollout.watch:
         rollout = replace(rollout, stable=watch.stable, stable_revision=watch.stable_revision)
         rollout = replace(rollout, step_at=watch.step_at, watch=None)
-    is_watched = watched_until(rollout) and _automatic_target(state, rollout)
+    until = watched_until(rollout)
+    is_watched = until and now < until and _automatic_target(state, rollout)
     return replace(state, rollout=rollout if is_watched else None)
 
 
@@ -595,6 +606,8 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
         return f"revision {new.number} failed: {after.rollout.failure}"
     if after.rollout.step_at is None and new.revision:
         return f"revision {new.number} is ready and will receive {after.rollout.percent}% of traffic"
+    if after.rollout.step_at is None and after.rollout.is_stable_outdated:
+        return f"revision {after.rollout.stable} keeps its instances; starting revision {new.number}"
     if after.rollout.step_at is None:
         return f"revision {after.rollout.stable} is ready again; starting revision {new.number} alongside it"
     return f"revision {new.number} is ready and receives {after.rollout.percent}% of traffic"

@@ -92,7 +92,7 @@ def _apply_runtime(applied: AppliedSettings, event: FunctionDeploy, layers: Laye
     if is_kept and not is_set and is_same_language and event.runtime not in (None, current):
         note = _override_note(RUNTIME, applied.spec)
         return replace(applied, runtime=current, notes=(*applied.notes, note))
-    return replace(applied, runtime=event.runtime)
+    return replace(applied, runtime=event.runtime, gone=applied.gone | (layers.unset & {RUNTIME}))
 
 
 def _apply_layers(before: Spec, spec: Spec, layers: Layers) -> AppliedSettings:

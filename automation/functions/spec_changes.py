@@ -1,6 +1,5 @@
 """Computes the spec that an event asks for: what it builds on, what it changes, and whether that is valid."""
 
-import itertools
 from dataclasses import replace
 from typing import Final
 
@@ -14,7 +13,7 @@ from automation.events.model import BuildStart, FunctionDeploy
 from automation.functions import setting_layers
 from automation.functions.inputs import EventInput, PreparedBuild
 from automation.functions.spec import Spec
-from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
+from automation.functions.state import Build, Deployment, FunctionState
 from components.manifests.function_variables import RESERVED_IF_DURABLE, reserved_name_message
 
 _NEW_FUNCTION_SPEC: Final = Spec(configuration=NEW_FUNCTION_CONFIGURATION, runtime="")
@@ -44,13 +43,7 @@ def _select_retried(
         return rebuilt
     if state.trial and state.trial.is_open and state.trial.is_built:
         return state.trial.candidate
-    # A rollback or other code supersedes a live or failed build, but a cancelled one keeps its status.
-    is_replaced = build.status is BuildStatus.CANCELLED and any(
-        later.deployed_at > (build.completed_at or build.requested_at)
-        and (later.restored or later.image != earlier.image)
-        for earlier, later in itertools.pairwise(state.deployments)
-    )
-    return build if build.is_unfinished and not is_replaced else running
+    return build if build.is_unfinished else running
 
 
 def base_spec(state: FunctionState, request: EventInput) -> Spec:

@@ -65,6 +65,10 @@ class Build:
     """Handler that the function's wrapper calls."""
     spec: Spec = EMPTY_SPEC
     """What its deployment gets."""
+    restores: int = 0
+    """Number of the deployment that a rollback rebuilds because its image is gone, or 0."""
+    is_replaced: bool = False
+    """Whether another change has followed its cancellation, so that a retry must not have its spec."""
     serves: str = ""
     """This field and the next two are as in Deployment."""
     detection_version: int | None = None
@@ -156,7 +160,7 @@ class Build:
     @property
     def is_unfinished(self) -> bool:
         """Whether it is in progress, or a retry can complete it."""
-        return self.status not in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED)
+        return not (self.is_replaced or self.status in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED))
 
     def is_lost(self, now: datetime.datetime) -> bool:
         """Whether the build is recorded as running and its result is overdue."""

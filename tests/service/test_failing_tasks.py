@@ -21,7 +21,7 @@ async def test_failing_task_becomes_environment_condition(make, terminal):
         task.health.record(task.name, ERROR, at(second))
     world.automation.periodic_tasks.tasks = (task,)
 
-    (condition,) = (await client_of(world).json("/status"))["conditions"]
+    condition, _not_compared = (await client_of(world).json("/status"))["conditions"]
     _, *printed = await (await terminal(world))("ls")
 
     assert (condition["reason"], condition["since"]) == ("BackgroundTaskFailing", at(0).isoformat())

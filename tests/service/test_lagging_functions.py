@@ -59,7 +59,9 @@ async def test_tenant_sees_only_its_own(world):
 
 
 async def test_lag_is_unknown_before_the_first_comparison(make):
-    assert (await client_of(make()).json("/status"))["lagging_functions"] is None
+    status = await client_of(make()).json("/status")
+    assert status["lagging_functions"] is None
+    assert [condition["reason"] for condition in status["conditions"]] == ["SettingsNotApplied"]
 
 
 @pytest.mark.parametrize(("token", "is_checked"), [(TOKEN, True), ("unknown-token", False)])

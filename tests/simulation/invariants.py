@@ -24,7 +24,7 @@ class Invariants:
         self._secret_version = 0
         """The version of the Secret at the last restart that was acknowledged."""
         self._emitted = {}
-        self._checked = self._checked_revision = None
+        self._checked = None
 
     def note_sent(self, command):
         replay_test = self._platform.state.trial
@@ -49,18 +49,15 @@ class Invariants:
                     f"the acknowledged event {event.meta.id} is not in the record"
                 )
             assert self.may_be_deleted or not state.removed, "the function was deleted without approval"
-        self._check_newest_revision()
+        self._check_revisions()
         self._check_address()
 
-    def _check_newest_revision(self):
+    def _check_revisions(self):
         """Each `--try` has a stamp of its own, because the same settings may also be deployed untested."""
-        newest = next(reversed(self._platform.knative.revisions.values()), None)
-        if newest and newest is not self._checked_revision:
-            self._checked_revision = newest
-            passed = {pod.get("STAMP") for pod in self._platform.replay_tests.passed}
-            assert newest.pod.get("STAMP") not in self._held - passed - self._promoted, (
-                "settings that did not pass their replay test went live"
-            )
+        passed = {pod.get("STAMP") for pod in self._platform.replay_tests.passed}
+        if untested := self._held - passed - self._promoted:
+            stamps = {revision.pod.get("STAMP") for revision in self._platform.knative.revisions.values()}
+            assert not stamps & untested, "settings that did not pass their replay test went live"
 
     def _check_address(self):
         platform = self._platform

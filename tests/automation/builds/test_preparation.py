@@ -88,6 +88,28 @@ def test_rejects_unbuildable_code_early(name, data, problem, world):
     assert (world.contexts(), world.cluster.kinds()) == ([], [])
 
 
+@cases(
+    python=({"parser.py": CODE, ".python-version": b"3.12\n"}, "python3.13", "python3.12"),
+    go=(
+        {
+            "parser.go": b"package main\nfunc Handler(e map[string]any) (any, error) { return e, nil }\n",
+            "go.mod": b"module f\ngo 1.22\n",
+        },
+        "go1.27",
+        None,
+    ),
+)
+def test_runtime_flag_holds_until_it_is_reset(files, flag, from_files, world):
+    def built(runtime=None, **layers):
+        layers = Layers(in_file=frozenset(), **layers)
+        reply = world.specify(code=files, runtime=runtime, layers=layers, force=True)
+        world.complete(reply)
+        return reply.fields.get("runtime")
+
+    assert built(flag, by_flags=frozenset({"runtime"})) == built() == flag
+    assert built(unset=frozenset({"runtime"})) == built() == from_files
+
+
 def test_runtime_version_is_sticky(world):
     def built(**fields):
         return world.start(force=True, **fields).fields["runtime"]

@@ -93,3 +93,22 @@ def test_replacement_of_canary_keeps_its_steps_after_service_loss():
 
 def test_failure_after_unfinished_rollback_returns_to_its_target():
     assert TWO.after(rollback(), image(), crashing(60)).revision.restored == 1
+
+
+@REPLACEMENTS
+def test_watch_that_expires_during_start_is_not_resumed(replace_instances):
+    assert replace_instances(WATCHED).after(ready(300)).share is None
+
+
+@REPLACEMENTS
+@cases(TWO, CANARY)
+def test_canary_starts_beside_old_instances_if_new_ones_fail(before, replace_instances):
+    old = before.state.serving.revision
+    function = replace_instances(before).after(crashing(60), image(canary=(20,)), crashing(120, since=60))
+    assert (function.share, function.state.applied) == ((0, old), function.revision)
+    assert function.after(ready(), ready()).share == (20, old)
+
+
+def test_moved_tag_keeps_canary_steps():
+    latest = image("registry.test/i:latest", canary=(10,), force=True)
+    assert Function().after([latest, ready()] * 3).share == (10, "fn-00001")

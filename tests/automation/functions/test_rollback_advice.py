@@ -2,19 +2,26 @@
 
 from dataclasses import replace
 
-from automation.events.model import FunctionRestart
 from automation.functions import texts
 from automation.functions.rollback_evidence import count_outcomes
 from automation.functions.rollouts import replace_instances
 from automation.functions.status import Observed, deployment_outcome, status_of
-from tests.automation import factories
 from tests.automation.factories import NOW
 from tests.automation.functions.rollouts import CANARY, healthy_state
 from tests.automation.functions.runs import run, success
-from tests.automation.functions.scenarios import Function, crashing, image, promote, ready, rollback, runs
+from tests.automation.functions.scenarios import (
+    Function,
+    crashing,
+    image,
+    promote,
+    ready,
+    restart,
+    rollback,
+    runs,
+)
 from tests.automation.tables import cases
 
-RESTART = [FunctionRestart(meta=factories.meta(""), function=factories.FUNCTION), ready()]
+RESTART = [restart(), ready()]
 BY_HAND = replace(CANARY, pause_seconds=0)
 TWO = Function().after(runs("v1"), runs("v2"))
 RESTARTED = TWO.after(RESTART)

@@ -67,6 +67,7 @@ def play(tmp_path_factory):
                 else:
                     print(json.dumps([record, steps]), file=old.stdin, flush=True)
                     record = old.stdout.readline()
+                    assert record, "the previous release has crashed"
             return record
 
         yield play

@@ -72,3 +72,20 @@ def test_withdrawn_address_stays_closed(steps):
 def test_explicit_change_reopens_withdrawn_address(step):
     function = PUBLIC.after(with_settings("v2", public=None), failed(), step)
     assert access.current_policy(function.state).public == Public()
+
+
+def test_retry_of_replaced_build_keeps_authentication():
+    guarded = Public(token_from="TOKEN")
+    function = PUBLIC.after(code("v2"), built(), ready(), code("v3"), cancel())
+    function = function.after(with_settings("v2", public=guarded), ready(), RETRY)
+    assert function.revision.configuration.public == guarded
+
+
+def test_rebuild_for_rollback_takes_effect_only_if_it_succeeds():
+    three = Function().after(
+        [[code(f"v{n}"), built(image_digest=f"sha256:{n:064}"), ready()] for n in (1, 2, 3)]
+    )
+    rebuilding = three.after(start("v2", retry=True, revision=2))
+    assert rebuilding.after(failed(), runs("v4")).described["rollback_revision"] == 3
+    rebuilt = rebuilding.after(built(), ready())
+    assert (rebuilt.revision.restored, rebuilt.described["rollback_revision"]) == (2, 1)

@@ -414,6 +414,14 @@ def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
     )
 
 
+def test_replacement_of_canary_keeps_its_minimum_replicas(knative):
+    for tag, settings in (("a", {}), ("b", {"rollout": CANARY}), ("c", {})):
+        knative.deploy(tag, min_scale=2, **settings)
+        knative.round()
+    knative.round()
+    assert (knative.tag, knative.world.recorded.rollout, knative.rested) == ("c", None, [])
+
+
 def test_revision_regains_traffic_after_unrecorded_rollback(knative):
     knative.run("a", "broken")
     with losing_records():
