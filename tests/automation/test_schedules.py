@@ -22,7 +22,8 @@ def deploy(world, cron="0 7 * * mon-fri", time_zone="Europe/Berlin", name="morni
     payload = json.dumps({"price": "5 €"})
     schedules = (Schedule(name=name, cron=cron, time_zone=time_zone, payload=payload),)
     world.specify(image=IMAGE, configuration=Configuration(schedules=schedules))
-    world.ready()
+    if world.recorded.rollout:  # Other schedules alone need no new revision.
+        world.ready()
 
 
 def sender(world):

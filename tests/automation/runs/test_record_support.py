@@ -11,7 +11,7 @@ from automation.functions.program import function_args
 from automation.logs.sources import sends_records
 from components.manifests import job_run, trial
 from components.manifests.containers import plain_values
-from components.manifests.function import RESTARTED, knative_service
+from components.manifests.function import knative_service
 from components.manifests.invocation_records import PATH, VARIABLE
 from tests.automation.conftest import OTHER_DIGEST, World
 from tests.automation.factories import NOW
@@ -77,10 +77,7 @@ def test_image_of_an_earlier_release_keeps_its_template(world, names_image):
     world.specify(has_source=False, configuration=configuration, **({"image": image} if names_image else {}))
 
     assert world.recorded.deployment.configuration.answers
-    after = template_of(world)
-    if names_image:  # deploying the running image restarts it in any case
-        del after["metadata"]["annotations"][RESTARTED]
-    assert (after, channel_of(before)) == (before, (False, False))
+    assert (template_of(world), channel_of(before)) == (before, (False, False))
 
 
 def test_warning_about_dropped_records_does_not_hide_why_a_process_exited():
