@@ -88,7 +88,7 @@ def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan
             ended.deployment.content_hash if ended.deployment else None,
             describe_configuration(ended.configuration),
             list(canary),
-            [gained, []],
+            [gained, []],  # the shape that earlier releases have digested
             costs,
             sorted(f"{step.op} {step.type} {step.name}" for step in removals),
         ]

@@ -153,5 +153,4 @@ def _count_functions(functions: Sequence[LaggingFunction]) -> str:
 
 
 def _join_names(functions: Sequence[LaggingFunction]) -> str:
-    names = ", ".join(function.name for function in functions[:_MAX_NAMES])
-    return f"{names} and {len(functions) - _MAX_NAMES} more" if len(functions) > _MAX_NAMES else names
+    return texts.abbreviate([function.name for function in functions], _MAX_NAMES)

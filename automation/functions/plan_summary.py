@@ -12,10 +12,10 @@ from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
 from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
+from automation.functions.texts import abbreviate
 from components.manifests.function import FunctionArgs
 
 _MINUS: Final = "\N{MINUS SIGN}"
-_MAX_NAMES: Final = 5
 """Maximum number of files, values or objects that one line names."""
 
 _CHANGE_DESCRIBERS: Final = {
@@ -89,7 +89,7 @@ def summarize_plan(
     ]
     if plan.steps and not lines:
         objects = [f"{step.kind} {step.id or step.name}" for step in plan.steps]
-        lines = [SummaryLine(about="objects", text=f"{_abbreviate(objects)}: reapplied by the platform")]
+        lines = [SummaryLine(about="objects", text=f"{abbreviate(objects)}: reapplied by the platform")]
     return tuple(lines)
 
 
@@ -254,7 +254,7 @@ def _code_lines(
         count = f"{len(code.files)} file{'s' if len(code.files) > 1 else ''}"
         text = (
             f"{count}{_line_counts(code.files)}: "
-            f"{_abbreviate([_describe_file(file_change) for file_change in code.files])}"
+            f"{abbreviate([_describe_file(file_change) for file_change in code.files])}"
         )
     yield SummaryLine(about="code", text=text)
 
@@ -319,9 +319,3 @@ def _describe_cost_change(before: float, after: float) -> str:
         if difference
         else "unchanged"
     )
-
-
-def _abbreviate(names: list[str]) -> str:
-    """Return the first names of a list, and how many others there are."""
-    remaining = len(names) - _MAX_NAMES
-    return ", ".join(names[:_MAX_NAMES]) + (f" and {remaining} more" if remaining > 0 else "")

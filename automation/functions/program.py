@@ -81,19 +81,20 @@ def function_program(
     """
     builds = state.build, before.build if before else state.build
     is_same_build = len({build and (build.job_name, build.image) for build in builds}) == 1
-    components = []
+    components, template = [], ""
     if state.build and state.has_job:
         build = replace(build_args(state, state.build, settings), begun=is_same_build)
         components.append(build_component("build", build))
     if state.applied:
         function = function_args(state, state.applied, settings)
         components.append(function_component("function", function))
+        template = template_digest_of(knative_service(function))
     # Knative deletes revisions together with their Service.
     must_exist = (SERVICE_TYPE,) if state.names_revisions else ()
     observed = must_exist if before and _ready_revision(state) not in ("", _ready_revision(before)) else ()
     applied = {
         **environment_outputs(state, settings),
-        TEMPLATE: template_digest(state, settings),
+        TEMPLATE: template,
         OLD_INSTANCES: "true" if has_old_instances else "",
     }
     return Program(

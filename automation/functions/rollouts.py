@@ -550,7 +550,7 @@ def _automatic_target(state: FunctionState, rollout: Rollout) -> Deployment | No
     if stable is None or state.is_newest(stable):
         return None
     # An abandoned deployment is still the stable one if the newest has replaced the rollback from it.
-    if stable.is_abandoned and state.original_number(newest) > stable.number:
+    if revisions.is_abandoned(state, stable) and state.original_number(newest) > stable.number:
         stable = revisions.default_target(state) or stable
     return None if stable.failure else stable
 

@@ -110,6 +110,12 @@ def pluralize(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
+def abbreviate(names: Sequence[str], limit: int = 5) -> str:
+    """Return the first names of a list, and how many others there are."""
+    remaining = len(names) - limit
+    return ", ".join(names[:limit]) + (f" and {remaining} more" if remaining > 0 else "")
+
+
 def format_progress(report: Mapping[str, Any]) -> str:
     """Format a Job's logged progress, such as `page 3, 30%`. The value is a fraction or a string."""
     value, message = report["value"], report["message"]

@@ -98,6 +98,9 @@ SEQUENCES = {
         "deploy v1 file:cron=1; deploy v2 @preview file:cron=1; quota functions=2; deploy v1 @staging",
         "quota instances=20; deploy v1; deploy v1 @staging --max=15; deploy v1 --max=5; deploy v1 @other",
     ),
+    "an automatic rollback skips what a user has rolled back from": (
+        "deploy v1; deploy v2; restart --no-wait; rollback --no-wait; deploy crash --image",
+    ),
     "a copy of the stable revision is no canary": (
         "deploy v1; deploy v2 --canary; deploy v1 --canary; restart",
     ),
