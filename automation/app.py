@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import event_processor, pending_plan_index, tenant_usage
+from automation import audit_log, event_processor, pending_plan_index, tenant_usage
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
@@ -149,6 +149,13 @@ class Automation:
             process_exits=self.process_exits,
         )
         self._statistics = InvocationStatistics(deps.calls, system) if deps.calls else None
+        self.audit_log = audit_log.AuditLog(
+            deps.objects,
+            deps.outbox and deps.outbox.audit_sink,
+            partial(self.periodic_tasks.trigger, audit_log.TASK),
+            clock,
+            system,
+        )
         self._stored_tokens = (
             StoredTokens(deps.token_storage, self._require_token_quota, system)
             if deps.token_storage
@@ -615,6 +622,7 @@ class Automation:
             self.correlated_logs,
             self.function_logs,
             self._statistics,
+            self.audit_log,
             self._stored_tokens,
             self._secrets,
             self.stages,

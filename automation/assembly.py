@@ -13,6 +13,7 @@ module sets its interval. The tasks:
 - delete unused images
 - reject expired plans
 - delete expired stages
+- send the audit events of secrets and tokens
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
 - retain the exit reasons of function processes for a day (`automation/calls/invoker.py`)
@@ -26,6 +27,7 @@ import datetime
 from collections.abc import Callable
 from functools import partial
 
+from automation import audit_log
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.environment_checks import (
@@ -298,6 +300,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             automation.health_monitor.next_interval,
         ),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
+        PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
     if settings.scans.image:

@@ -12,8 +12,9 @@ The state bucket:
   replica owns them, which are unfinished, and which wait for input. The control plane deletes them
   `retentionDays` after they end.
 - `secret-index/{tenant}/{parser}`: an empty object for each Secret that the control plane has written.
-- `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.
   Deleted with the Secret.
+- `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.
+- `audit-events/{time}/{event ID}`: the audit event of a secret or token, until the Broker has it.
 
 The context bucket, whose objects are deleted after `storageContextDays` (7) unless noted:
 - `build-context/{parser}/{tenant}/{content hash}/context.tar.gz`: a build context. Also deleted with the

@@ -137,7 +137,7 @@ class Sinks:
     """Sends events in order. Thread-safe."""
 
     def __init__(self, broker: GuardedSink, scheduler: GuardedSink | None = None) -> None:
-        self._broker = broker
+        self.broker = broker
         self._scheduler = scheduler
         self.counts = ThreadSafeCounter[tuple[str, str]]()
         """Number of events by kind and outcome."""
@@ -147,7 +147,7 @@ class Sinks:
         failed: set[int] = set()
         done = []
         for event in events:
-            sink = self._scheduler if event.kind is Kind.CALLBACKS else self._broker
+            sink = self._scheduler if event.kind is Kind.CALLBACKS else self.broker
             if id(sink) not in failed:
                 outcome = _send_one(sink, function, event)
                 self.counts.add((event.kind.value, outcome))
@@ -159,7 +159,7 @@ class Sinks:
 
     def close(self) -> None:
         """Close all connections."""
-        for guarded in filter(None, (self._broker, self._scheduler)):
+        for guarded in filter(None, (self.broker, self._scheduler)):
             guarded.sink.close()
 
 
@@ -325,6 +325,11 @@ class Outbox:
         self._senders = [
             OutboxSender(f"outbox-{number}", self._process, system) for number in range(_SENDER_COUNT)
         ]
+
+    @property
+    def audit_sink(self) -> GuardedSink | None:
+        """Where to send the audit events that are in no function's record. None if they are off."""
+        return self._sinks.broker if Kind.AUDIT in self._config.kinds else None
 
     def start(self, flush_record: FlushRecord) -> None:
         """Set the function that sends and removes a record's events. Call it once, before sending."""

@@ -1,0 +1,79 @@
+"""Audit events of changes that are in no function's record."""
+
+import pytest
+
+from automation.audit_log import AuditEntry
+from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.field_readers import tenant_of
+from automation.events.model import Kind
+from tests.automation.outbox_harness import EmittingWorld, validated_data
+
+
+def entry(tenant="acme"):
+    return AuditEntry(action="token.create", resource_name="ci", tenant=tenant, user="ann")
+
+
+def send(world):
+    world.automation.audit_log.send_stored(lambda: False)
+    return [validated_data(event) for event in world.broker.events]
+
+
+@pytest.fixture
+def world(tmp_path, automations):
+    return EmittingWorld(tmp_path)
+
+
+async def test_event_outlasts_an_outage_of_the_broker_and_a_restart(world):
+    world.broker.failing = 1
+    async with world.automation.audit_log.record(entry()):
+        pass
+    with pytest.raises(DependencyUnavailable):
+        send(world)
+    world.broker.failing = 0
+    world.restart()
+
+    [data] = send(world)
+
+    assert (data["action"], data["resource"], data["user"]) == ("token.create", "token", "ann")
+    assert (data["details"], list(world.objects.keys("audit-events/"))) == ({"status": "applied"}, [])
+
+
+async def test_interrupted_change_is_reported_once_it_cannot_finish(world):
+    with pytest.raises(DependencyUnavailable):
+        async with world.automation.audit_log.record(entry()):
+            raise DependencyUnavailable("the API server did not respond")
+
+    assert send(world) == []
+    world.clock.forward(minutes=5)
+    assert [data["details"] for data in send(world)] == [{"status": "unknown"}]
+
+
+async def test_rejected_change_and_dry_run_have_no_event(world):
+    async with world.automation.audit_log.record(entry(), dry_run=True):
+        pass
+    with pytest.raises(InvalidEvent):
+        async with world.automation.audit_log.record(entry()):
+            raise InvalidEvent("over quota")
+
+    world.clock.forward(days=1)
+    assert send(world) == []
+
+
+@pytest.mark.parametrize(
+    ("tenant", "audience"),
+    [("acme", "acme"), ("acme..qa", "acme..qa"), ("acme..pr-*", "acme"), ("", "_environment")],
+)
+async def test_event_belongs_to_the_tenant_of_the_change(world, tenant, audience):
+    async with world.automation.audit_log.record(entry(tenant)):
+        pass
+
+    send(world)
+
+    assert [tenant_of(event) for event in world.broker.events] == [audience]
+
+
+async def test_nothing_is_stored_if_audit_events_are_off(tmp_path, automations):
+    world = EmittingWorld(tmp_path, kinds=frozenset({Kind.LIFECYCLE}))
+
+    async with world.automation.audit_log.record(entry()):
+        assert list(world.objects.keys("audit-events/")) == []
