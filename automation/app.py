@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import audit_log, event_processor, pending_plan_index, tenant_usage
+from automation import audit_log, event_processor, pending_plan_index, secret_rotation, tenant_usage
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
@@ -77,6 +77,8 @@ from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
 from automation.runs.store import Runs
+from automation.secret_changes import SecretChange
+from automation.secret_rotation import SecretRotation
 from automation.stages.manager import StageManager
 from automation.stored_tokens import StoredTokens
 from automation.threads import BoundedExecutor
@@ -151,7 +153,7 @@ class Automation:
         self._statistics = InvocationStatistics(deps.calls, system) if deps.calls else None
         self.audit_log = audit_log.AuditLog(
             deps.objects,
-            deps.outbox and deps.outbox.audit_sink,
+            deps.outbox.audit_sink if deps.outbox else None,
             partial(self.periodic_tasks.trigger, audit_log.TASK),
             clock,
             system,
@@ -164,6 +166,12 @@ class Automation:
         self._secrets = (
             FunctionSecrets(deps.secret_storage, deps.objects, deps.quotas, system)
             if deps.secret_storage
+            else None
+        )
+        continue_rotations = partial(self.periodic_tasks.trigger, secret_rotation.TASK)
+        self._rotation = (
+            SecretRotation(deps, self._secrets, self.audit_log, self.handle, continue_rotations)
+            if self._secrets
             else None
         )
 
@@ -606,6 +614,17 @@ class Automation:
             raise DependencyUnavailable("this control plane has no storage for secrets")
         return self._secrets
 
+    @property
+    def secret_rotation(self) -> SecretRotation:
+        """Changes secrets. Raises DependencyUnavailable without a storage."""
+        if self._rotation is None:
+            raise DependencyUnavailable("this control plane has no storage for secrets")
+        return self._rotation
+
+    async def find_secret_change(self, change_id: str) -> SecretChange | None:
+        """Return a change of secrets that needed an approval or restarts. Raises PlatformError."""
+        return await self._readers.run(lambda: self.deps.secret_changes.find(change_id))
+
     async def ready(self) -> Mapping[str, str]:
         """Return `ok` or the problem for each dependency."""
         self.periodic_tasks.start()
@@ -625,6 +644,7 @@ class Automation:
             self.audit_log,
             self._stored_tokens,
             self._secrets,
+            self._rotation,
             self.stages,
         )
         for component in (
@@ -654,8 +674,8 @@ class Automation:
         self.deps.close()
 
     async def _delete_secrets(self, tenant_id: str, functions: Collection[FunctionId]) -> None:
-        if self._secrets:
-            await self._secrets.delete_all(tenant_id, functions)
+        if self._rotation:
+            await self._rotation.delete_all(tenant_id, functions)
 
     async def _delete_dead_letters(self, tenant_id: str) -> None:
         if self.purge_dead_letters:

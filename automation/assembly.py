@@ -13,6 +13,7 @@ module sets its interval. The tasks:
 - delete unused images
 - reject expired plans
 - delete expired stages
+- restart functions after a change of secrets, and restore the previous values if that fails
 - send the audit events of secrets and tokens
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
@@ -27,7 +28,7 @@ import datetime
 from collections.abc import Callable
 from functools import partial
 
-from automation import audit_log
+from automation import audit_log, secret_rotation
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.environment_checks import (
@@ -303,6 +304,11 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
+    if deps.secret_storage:
+        rotation, seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
+        tasks.append(
+            PeriodicTask(secret_rotation.TASK, rotation.continue_changes, seconds, rotation.next_interval)
+        )
     if settings.scans.image:
         tasks.append(
             PeriodicTask(

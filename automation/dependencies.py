@@ -54,6 +54,7 @@ from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, Roll
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
+from automation.secret_changes import SecretChangeStore
 from automation.settings import AutomationSettings
 from automation.stored_tokens import TokenStorage
 from kn_common.state_storage.system import REAL, System
@@ -140,6 +141,7 @@ class Dependencies:
         self.own_images = OwnImages(objects, settings)
         self.function_list = FunctionList(self.stacks, clock, system)
         self.plans = PendingPlanIndex(objects, self.stacks, clock, system)
+        self.secret_changes = SecretChangeStore(objects)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.revision_code = RevisionCodeStore(self.store, settings)
         self.open_runs = OpenRuns(objects, system)

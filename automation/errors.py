@@ -116,6 +116,14 @@ class PlanOutdated(PlatformError):
     error_type = "plan_outdated"
 
 
+class ApprovalPending(PlatformError):
+    """The change waits for approval, and the request has no successful response that could say so."""
+
+    fault = Fault.SENDER
+    status = 412
+    error_type = "pending_approval"
+
+
 class InvocationInProgress(PlatformError):
     """The same signed invocation was sent before and is still in progress."""
 

@@ -138,7 +138,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         usage = cleanup.enter_context(_reserve_quota(before, decision.state, deps, dry_run=meta.dry_run))
 
         # Create a plan for a dry run or an approval gate.
-        skips_gates = isinstance(event, ServiceDelete) and event.skips_gates
+        skips_gates = isinstance(event, ServiceDelete | FunctionRestart) and event.skips_gates
         has_gates = not skips_gates and deps.gates.rules_for(before.function)
         if meta.dry_run or (is_new and (meta.plan_id or has_gates)):
             plan = planner.PlannedEvent(

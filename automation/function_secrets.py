@@ -1,15 +1,16 @@
-"""Changes the values in a function's own Secret, and in a tenant's shared one. No method returns a value.
+"""Edits a function's own Secret, or a tenant's shared one. `secret_rotation` decides when.
 
 The control plane may not list Secrets. It counts a tenant's Secrets with an index of empty objects.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, Protocol
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final, Protocol, TypeVar
 
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
+from automation.secret_values import Data
 from automation.threads import BoundedExecutor
 from components import naming, stages
 from components.settings.tenant_quotas import Quota
@@ -18,18 +19,19 @@ from kn_common.state_storage.system import REAL, System
 _ONE_SECRET: Final[Amounts] = {Quota.SECRETS: 1}
 _SHARED: Final = "_shared"
 """Takes the place of a function's name for the shared Secret. No valid name starts with an underscore."""
+_T = TypeVar("_T")
 
 
 class SecretStorage(Protocol):
-    """Writes Secrets. Every method except `close` raises DependencyUnavailable or InvalidEvent."""
+    """Writes Secrets. Every method except `close` raises PlatformError."""
 
-    def list_keys(self, name: str) -> list[str]:
-        """Return a Secret's keys, sorted. A missing Secret has none."""
+    def read(self, name: str) -> Data:
+        """Return a Secret's content. A missing Secret has none."""
 
-    def write(self, name: str, key: str, value: bytes | None, *, dry_run: bool) -> None:
-        """Set a key, and create the Secret if it is missing.
+    def update(self, name: str, edit: Callable[[Data], Data], *, dry_run: bool) -> None:
+        """Replace the content with the result of `edit`, which is called again after a concurrent write.
 
-        None deletes the key. The last key takes the Secret with it, if `kn-lambda` created the Secret.
+        A missing Secret is created. The last key takes the Secret with it, if `kn-lambda` created it.
         """
 
     def delete(self, name: str) -> None:
@@ -73,16 +75,16 @@ class FunctionSecrets:
         self._quotas = quotas
         self._threads = BoundedExecutor(2, 16, "secret requests are in progress", system)
 
-    async def list_keys(self, function: FunctionId) -> list[str]:
-        """Return the keys of a function's Secret, sorted."""
-        return await self._threads.run(lambda: self._storage.list_keys(secret_name_of(function)))
+    async def inspect(self, function: FunctionId, describe: Callable[[Data], _T]) -> _T:
+        """Return what `describe` finds in a function's Secret, such as its keys."""
+        name = secret_name_of(function)
+        return await self._threads.run(lambda: describe(self._storage.read(name)), function.owner)
 
-    async def write(self, function: FunctionId, key: str, value: bytes | None, *, dry_run: bool) -> None:
-        """Set a key of a function's Secret. None deletes the key."""
-        if value is None:
-            await self._threads.run(lambda: self._delete(function, key, dry_run))
-        else:
-            await self._threads.run(lambda: self._set(function, key, value, dry_run))
+    async def update(
+        self, function: FunctionId, edit: Callable[[Data], Data], *, dry_run: bool = False
+    ) -> None:
+        """Edit a function's Secret with one of the functions in `secret_values`."""
+        await self._threads.run(lambda: self._update(function, edit, dry_run), function.owner)
 
     async def delete_all(self, tenant_id: str, function_ids: Iterable[FunctionId] = ()) -> None:
         """Delete the shared Secret and the functions' Secrets of exactly this tenant ID. Idempotent.
@@ -103,19 +105,15 @@ class FunctionSecrets:
                 self._storage.delete(secret_name_of(owner))  # First, so that a retry still finds it.
                 self._prune_index(owner)
 
-    def _set(self, function: FunctionId, key: str, value: bytes, dry_run: bool) -> None:
-        before = _ONE_SECRET if self._exists(function) else {}
+    def _update(self, function: FunctionId, edit: Callable[[Data], Data], dry_run: bool) -> None:
+        data = self._storage.read(secret_name_of(function))
+        before, after = (_ONE_SECRET if content else {} for content in (data, edit(data)))
         with self._quotas.reserve(
-            function, before, _ONE_SECRET, lambda: self._read_usage(function.owner), dry_run=dry_run
+            function, before, after, lambda: self._read_usage(function.owner), dry_run=dry_run
         ):
-            self._storage.write(secret_name_of(function), key, value, dry_run=dry_run)
-            if not dry_run:
+            self._storage.update(secret_name_of(function), edit, dry_run=dry_run)
+            if not dry_run and (after or not self._prune_index(function)):
                 self._add_to_index(function)
-
-    def _delete(self, function: FunctionId, key: str, dry_run: bool) -> None:
-        self._storage.write(secret_name_of(function), key, None, dry_run=dry_run)
-        if not dry_run:
-            self._prune_index(function)
 
     def _read_usage(self, tenant: str) -> Mapping[FunctionId, Amounts]:
         functions = list(list_indexed(self._objects, tenant))
@@ -138,7 +136,7 @@ class FunctionSecrets:
         self._objects.put(_index_key(function), b"", "text/plain")
 
     def _exists(self, function: FunctionId) -> bool:
-        return bool(self._storage.list_keys(secret_name_of(function)))
+        return bool(self._storage.read(secret_name_of(function)))
 
 
 def _index_key(function: FunctionId) -> str:

@@ -2,7 +2,8 @@
 
 Each plan has an empty object in the bucket, whose name begins with its expiry time. Lists are therefore
 sorted by expiry and skip expired plans. The name also identifies the function, whose record decides whether
-the plan is still pending. The next sweep writes any missing objects.
+the plan is still pending. The next sweep writes any missing objects. A change of secrets has a record of its
+own, and is listed under the first function whose gates hold it.
 """
 
 import contextlib
@@ -24,6 +25,7 @@ from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, ObjectStore
+from automation.secret_changes import SecretChangeStore
 from kn_common.state_storage.system import REAL, System
 
 DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
@@ -85,6 +87,7 @@ class PendingPlanIndex:
     ) -> None:
         self._system = system
         self._objects = objects
+        self._secret_changes = SecretChangeStore(objects)
         self._engine = engine
         self._clock = clock
 
@@ -109,7 +112,7 @@ class PendingPlanIndex:
         stacks = [entry.function.stack for entry in entries[: function_list.MAX_READ]]
         plans, examined = list[dict[str, Any]](), 0
         for state in function_list.read_states(self._engine, stacks, query.limit, self._system):
-            if state and (plan := _list_item(entries[examined], state, now)):
+            if plan := self._list_item(entries[examined], state, now):
                 plans.append(plan)
             examined += 1
             if len(plans) == query.limit:
@@ -164,21 +167,25 @@ class PendingPlanIndex:
             for entry in takewhile(lambda entry: entry.name < end, self._entries(_sortable_time(since)))
         ]
 
+    def _list_item(
+        self, entry: _IndexEntry, state: FunctionState | None, now: datetime.datetime
+    ) -> dict[str, Any] | None:
+        """Return the list entry of a plan, or None if it is no longer pending."""
+        pending = state and approval_policy.with_expiry(state, now).parked
+        # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
+        if pending and _object_name(entry.function, pending) == entry.name:
+            return {**vars(entry.function), **pending.as_json()}
+        change = self._secret_changes.find(entry.plan_id)
+        if change is None or not change.is_pending(now):
+            return None
+        instructions = f"POST /plans/{change.id}/approve"
+        return {**vars(entry.function), **change.approval.as_json(), "approve": instructions}
+
     def _entries(self, after: str) -> Iterator[_IndexEntry]:
         for key in self._objects.keys(FOLDER, FOLDER + after):
             name = key.removeprefix(FOLDER)
             _, tenant, function_name, plan_id = name.split("/")
             yield _IndexEntry(name, FunctionId(tenant, function_name), plan_id)
-
-
-def _list_item(entry: _IndexEntry, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
-    """Return the list entry of a plan, or None if it is no longer pending."""
-    pending = approval_policy.with_expiry(state, now).parked
-    # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
-    if pending is None or _object_name(state.function, pending) != entry.name:
-        return None
-    ids = {"third_party_id": state.function.third_party_id, "parser_id": state.function.parser_id}
-    return {**ids, **pending.as_json()}
 
 
 def _object_name(function: FunctionId, pending: PendingApproval) -> str:

@@ -63,6 +63,8 @@ DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
 SECRET_INDEX: Final = "secret-index/"  # noqa: S105 - a folder
 """Prefix of the empty objects that count tenants' Secrets, in the bucket of functions' stacks."""
+SECRET_CHANGES: Final = "secret-changes/"  # noqa: S105 - a folder
+"""Prefix of the empty objects that mark open changes of secrets, in the bucket of functions' stacks."""
 AUDIT_EVENTS: Final = "audit-events/"
 """Prefix of the audit events that are not sent yet, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"

@@ -14,6 +14,7 @@ The state bucket:
 - `secret-index/{tenant}/{parser}`: an empty object for each Secret that the control plane has written.
   Deleted with the Secret.
 - `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.
+- `secret-changes/{tenant}/{parser}/{time}/{change}`: an empty object for each open change of secrets.
 - `audit-events/{time}/{event ID}`: the audit event of a secret or token, until the Broker has it.
 
 The context bucket, whose objects are deleted after `storageContextDays` (7) unless noted:

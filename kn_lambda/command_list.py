@@ -42,6 +42,10 @@ COMMANDS = {
         "store a secret from a prompt or standard input, and restart the functions that use it",
         "secret:set_value",
     ),
+    "secret import": (
+        "store the secrets in a .env file, and restart each function that uses them once",
+        "secret:import_file",
+    ),
     "secret ls": ("list the keys of secrets, without their values", "secret:list_keys"),
     "secret rm": ("delete a secret", "secret:remove"),
     "token": ("create, list and revoke API tokens", ""),

@@ -109,6 +109,12 @@ _WAIT_FLAGS = (
     _switch("--no-wait", "do not wait for the function to become ready"),
     _flag("--timeout", "how long to wait, such as 90s or 5m (default: 10m)", "TIME", default="10m"),
 )
+_SECRET_CHANGE = (
+    _switch("--no-restart", "only store the value: nothing checks it, and the previous one is lost"),
+    _dry_run("validate the change and list the restarts without storing the value"),
+    *_WAIT_FLAGS,
+    *_SECRET_LOCATION,
+)
 _JOB = (
     _switch("--job", "run as a Kubernetes Job, which can last hours; the function must enable `jobs`"),
     _flag("--timeout", "the Job's time limit, such as 6h (default: the function's setting)", "TIME"),
@@ -357,13 +363,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--code", "check against the code in this folder, before you deploy it", "FOLDER"),
     ),
     "runs move": (_FUNCTION, _dry_run("show what would happen to each run without moving any")),
-    "secret set": (
+    "secret set": (_FUNCTION, _KEY, *_SECRET_CHANGE),
+    "secret import": (
         _FUNCTION,
-        _KEY,
-        _switch("--no-restart", "do not restart the functions that use the secret"),
-        _dry_run("validate the change and list the restarts without storing the value"),
-        *_WAIT_FLAGS,
-        *_SECRET_LOCATION,
+        _positional("file", "a file with NAME=VALUE lines, or - for standard input"),
+        *_SECRET_CHANGE,
+        _YES,
     ),
     "secret ls": (_FUNCTION, *_SECRET_LOCATION),
     "secret rm": (
@@ -479,6 +484,7 @@ EXAMPLES = {
     "runs ls": ("runs ls hello --all", """runs ls hello --grep '"order": 17'"""),
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
+    "secret import": ("secret import hello production.env", "secret import --shared .env --stage staging"),
     "secret set": (
         "secret set hello API_KEY",
         "secret set hello API_KEY < file",

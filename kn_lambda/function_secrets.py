@@ -2,11 +2,12 @@
 
 import base64
 import contextlib
+import json
 from argparse import Namespace
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
-from components import stages
+from automation import secret_values
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import CommandError, Exit, UnreachableError
@@ -49,24 +50,28 @@ class FunctionSecret(Protocol):
 
     owner: SecretOwner
     name: str
+    restored: Mapping[str, str]
+    """The keys whose last change was rolled back, each with the time of that."""
 
     def list_keys(self) -> list[str]:
         """Return the keys, sorted."""
 
-    def write(self, key: str, value: bytes | None) -> None:
-        """Set a key, or delete it if the value is None. A dry run only checks the change."""
+    def change(self, values: Mapping[str, str], *, restart: bool) -> dict[str, Any] | None:
+        """Have the control plane store values, and return its record. None means that it cannot."""
+
+    def write(self, values: Mapping[str, bytes | None]) -> None:
+        """Set keys, or delete those whose value is None. A dry run only checks the change."""
 
 
 def open_secret(args: Namespace, service: Service, owner: SecretOwner) -> FunctionSecret:
     """Return a Secret for reading and writing. Raises CommandError.
 
-    If a cluster is known, the user's own account is used, so that the control plane never sees the value.
-    A stage uses the control plane, which must know the stage's Secrets to delete them with the stage.
+    The user's cluster account is used only on request, or if the control plane is too old for secrets.
     """
-    may_use_cluster = service.settings.cluster and not stages.stage_of(owner.tenant)
-    if args.kube_context or args.namespace or (may_use_cluster and not _has_tenant(service)):
-        return ClusterSecret(args, service, owner)
-    return ServiceSecret(args, service, owner)
+    if not (args.kube_context or args.namespace):
+        with contextlib.suppress(_Unsupported):
+            return ServiceSecret(args, service, owner)
+    return ClusterSecret(args, service, owner)
 
 
 def fetch_keys(service: Service, owner: SecretOwner, kube_context: str = "") -> list[str]:
@@ -85,13 +90,6 @@ def fetch_keys(service: Service, owner: SecretOwner, kube_context: str = "") -> 
     return ClusterSecret(flags, service, owner).list_keys()
 
 
-def _has_tenant(service: Service) -> bool:
-    """Return whether the token belongs to a tenant. Such a user may only be able to forward a port."""
-    with contextlib.suppress(CommandError):  # The cluster can be used without the control plane.
-        return bool(service.get("/whoami").get("tenant"))
-    return False
-
-
 def function_secret_name(name: str) -> str:
     """Return the name of a function's own Secret."""
     return SecretOwner(*name.split("/")).secret_name
@@ -101,7 +99,12 @@ def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str
     """Return the control plane's cluster, namespace and Secrets API path. Raises CommandError."""
     location = {"context": args.kube_context} if args.kube_context else dict(service.settings.cluster)
     if not location:  # kubectl's default cluster may be a different one.
-        raise _unknown_cluster_error(service)
+        raise CommandError(
+            f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
+            "to `context set`",
+            Exit.USAGE_ERROR,
+            "to list kubeconfig contexts: kubectl config get-contexts",
+        )
     namespace = args.namespace or location.get("namespace") or service.get("/whoami").get("namespace") or ""
     if not namespace:
         raise CommandError(
@@ -110,13 +113,8 @@ def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str
     return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
 
 
-def _unknown_cluster_error(service: Service) -> CommandError:
-    return CommandError(
-        f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
-        "to `context set`",
-        Exit.USAGE_ERROR,
-        "to list kubeconfig contexts: kubectl config get-contexts",
-    )
+class _Unsupported(CommandError):
+    """The control plane has no routes for secrets."""
 
 
 class ServiceSecret:
@@ -129,10 +127,11 @@ class ServiceSecret:
         # Read first, so that a rejected token or an older control plane is reported before any prompt.
         response = service.request("GET", owner.path, accept=(404, 405))
         if response.is_unsupported:
-            raise _unknown_cluster_error(service)
+            raise _Unsupported("the control plane is too old to manage secrets; upgrade it", Exit.UNREACHABLE)
         if response.status != 200:
             raise error_from_response(response, owner.path)
         self._keys: list[str] = response.json()["keys"]
+        self.restored: Mapping[str, str] = response.field("restored") or {}
 
     def __str__(self) -> str:
         return f"the Secret {self.name} at {self._service.url}"
@@ -141,11 +140,21 @@ class ServiceSecret:
         """See FunctionSecret."""
         return self._keys
 
-    def write(self, key: str, value: bytes | None) -> None:
+    def change(self, values: Mapping[str, str], *, restart: bool) -> dict[str, Any] | None:
         """See FunctionSecret."""
-        method, path = "DELETE" if value is None else "PUT", self.owner.path + build_path(key)
+        body = json.dumps({"values": values, "restart": restart}, ensure_ascii=False).encode()
+        headers = {"Content-Type": "application/json"}
+        response = self._service.request(
+            "POST", self.owner.path, body, query=self._query, headers=headers, accept=(405,)
+        )
+        return None if response.status == 405 else response.json()
+
+    def write(self, values: Mapping[str, bytes | None]) -> None:
+        """See FunctionSecret."""
         headers = {"Content-Type": "application/octet-stream"}
-        self._service.request(method, path, value, query=self._query, headers=headers)
+        for key, value in values.items():
+            method, path = "DELETE" if value is None else "PUT", self.owner.path + build_path(key)
+            self._service.request(method, path, value, query=self._query, headers=headers)
 
 
 class ClusterSecret:
@@ -153,6 +162,7 @@ class ClusterSecret:
 
     def __init__(self, args: Namespace, service: Service, owner: SecretOwner) -> None:
         self.owner, self.name = owner, owner.secret_name
+        self.restored: Mapping[str, str] = {}
         self._cluster, self._namespace, self._path = locate_secrets(args, service)
         # With a server-side dry run, the API server authorizes and validates a write without storing it.
         self._write_options = "?dryRun=All" if getattr(args, "plan", False) else ""
@@ -162,18 +172,21 @@ class ClusterSecret:
 
     def list_keys(self) -> list[str]:
         """See FunctionSecret."""
-        return sorted(self.read())
+        return secret_values.user_keys(self.read())
 
     def read(self) -> dict[str, str]:
         """Return the base64-encoded values by key."""
         return (self._cluster.request("get", f"{self._path}/{self.name}") or {}).get("data") or {}
 
-    def write(self, key: str, value: bytes | None) -> None:
+    def change(self, values: Mapping[str, str], *, restart: bool) -> None:
         """See FunctionSecret."""
-        if value is None:
-            self.update(lambda data: {name: text for name, text in data.items() if name != key})
-        else:
-            self.update(lambda data: {**data, key: base64.b64encode(value).decode()})
+
+    def write(self, values: Mapping[str, bytes | None]) -> None:
+        """See FunctionSecret."""
+        encoded = {
+            key: base64.b64encode(value).decode() for key, value in values.items() if value is not None
+        }
+        self.update(lambda data: {key: text for key, text in data.items() if key not in values} | encoded)
 
     def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
         """Update the values, retrying on conflicts. A Secret without values is deleted."""

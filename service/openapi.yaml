@@ -516,6 +516,26 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+    post:
+      operationId: setSecrets
+      summary: Set keys of a function's Secret, and restart the functions that use them. A failed restart restores the previous values
+      responses:
+        '200': &secret_change {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretChange'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '408': *late_body
+        '409': *conflict
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: &dry_run
+      - {name: dry_run, in: query, schema: {type: string, enum: ['true', 'false']}, description: Check the request without changing anything.}
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/SecretValues'}}}}
     parameters: *function
   /functions/{third_party_id}/{parser_id}/secrets/{key}:
     put:
@@ -528,18 +548,19 @@ paths:
         '403': *forbidden
         '404': *not_found
         '408': *late_body
+        '409': *conflict
+        '412': {description: The value is not stored until the plan in `details` is approved., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '413': *long_body
         '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
-      parameters: &dry_run
-      - {name: dry_run, in: query, schema: {type: string, enum: ['true', 'false']}, description: Check the request without changing anything.}
-      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB and without NUL bytes.}
+      parameters: *dry_run
+      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
     delete:
       operationId: deleteSecret
-      summary: Delete a key of a function's Secret
+      summary: Delete a key of a function's Secret. No function may be using it
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
         '400': *bad_request
@@ -568,6 +589,25 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+    post:
+      operationId: setSharedSecrets
+      summary: Set keys of a tenant's shared Secret, and restart the functions that use them. A failed restart restores the previous values
+      responses:
+        '200': *secret_change
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '408': *late_body
+        '409': *conflict
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+      requestBody: {content: {application/json: {schema: {$ref: '#/components/schemas/SecretValues'}}}}
     parameters:
     - *third_party_in_path
   /tenants/{third_party_id}/secrets/{key}:
@@ -581,6 +621,8 @@ paths:
         '403': *forbidden
         '404': *not_found
         '408': *late_body
+        '409': *conflict
+        '412': {description: The value is not stored until the plan in `details` is approved., content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}}
         '413': *long_body
         '415': *packed_body
         '429': *too_many
@@ -588,10 +630,10 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters: *dry_run
-      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB and without NUL bytes.}
+      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
     delete:
       operationId: deleteSharedSecret
-      summary: Delete a key of a tenant's shared Secret
+      summary: Delete a key of a tenant's shared Secret. No function may be using it
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
         '400': *bad_request
@@ -606,6 +648,20 @@ paths:
     parameters:
     - *third_party_in_path
     - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
+  /secret-changes/{plan_id}:
+    get:
+      operationId: secretChange
+      summary: Get the progress of a change of secrets that needed an approval or restarts
+      responses:
+        '200': *secret_change
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters: [{name: plan_id, in: path, required: true, description: The ID of the change., schema: {type: string}}]
   /stages:
     get:
       operationId: listStages
@@ -2163,8 +2219,43 @@ components:
     SecretKey: {type: object, properties: {secret: {type: string}, key: {type: string}}, required: [secret, key], additionalProperties: false}
     SecretKeys:
       type: object
-      properties: {secret: {type: string}, keys: {type: array, items: {type: string}}}
+      properties:
+        secret: {type: string}
+        keys: {type: array, items: {type: string}}
+        restored: {type: object, additionalProperties: {type: string, format: date-time}, description: 'The keys whose last change was rolled back, and when.'}
       required: [secret, keys]
+      additionalProperties: false
+    SecretValues:
+      type: object
+      properties:
+        values: {type: object, minProperties: 1, additionalProperties: {type: string}, description: Values by key. Each has at most 127 KiB and no NUL bytes.}
+        restart: {type: boolean, default: true, description: 'Without restarts, nothing checks the values, and the previous ones are not kept.'}
+      required: [values]
+      additionalProperties: false
+    SecretChange:
+      type: object
+      properties:
+        id: {type: string, description: Also the ID of its plan if it needs approval.}
+        secret: {type: string}
+        keys: {type: array, items: {type: string}}
+        status:
+          enum: [planned, parked, applying, restarting, restoring, applied, rolled_back, rejected, expired, superseded]
+          description: '`parked` is pending approval. `applied` means that the new values stay, even if a restart has failed.'
+        gates: *gates
+        restarts: &secret_restarts
+          type: array
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              result: {enum: [started, ready, failed, skipped]}
+              message: {anyOf: [{type: string}, {type: 'null'}]}
+              revision: {anyOf: [{type: integer}, {type: 'null'}]}
+            required: [name, result, message, revision]
+            additionalProperties: false
+        restored: {type: array, items: {type: string}, description: The keys that got their previous values back.}
+        recoveries: *secret_restarts
+      required: [id, secret, keys, status, gates, restarts, restored, recoveries]
       additionalProperties: false
     Reason:
       type: object

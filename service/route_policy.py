@@ -258,13 +258,20 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(READ, "GET /functions/{third_party_id}/{parser_id}/secrets", scope=TenantScope.PATH),
     *_routes(
         DEPLOY,
+        "POST /functions/{third_party_id}/{parser_id}/secrets",
         "PUT /functions/{third_party_id}/{parser_id}/secrets/{key}",
         "DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}",
         scope=TenantScope.PATH,
     ),
-    *_routes(READ, "GET /tenants/{third_party_id}/secrets", scope=TenantScope.FILTERED),
+    *_routes(
+        READ,
+        "GET /tenants/{third_party_id}/secrets",
+        "GET /secret-changes/{plan_id}",
+        scope=TenantScope.FILTERED,
+    ),
     *_routes(
         DEPLOY,
+        "POST /tenants/{third_party_id}/secrets",
         "PUT /tenants/{third_party_id}/secrets/{key}",
         "DELETE /tenants/{third_party_id}/secrets/{key}",
         scope=TenantScope.FILTERED,

@@ -380,6 +380,8 @@ class FunctionRestart:
     meta: EventMeta
     function: FunctionId
     reason: str = ""
+    skips_gates: bool = False
+    """Whether it belongs to a change of secrets that has passed the gates. Senders cannot set it."""
 
 
 @dataclass(frozen=True, kw_only=True)

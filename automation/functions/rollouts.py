@@ -463,6 +463,21 @@ def promote(transition: Transition) -> Decision:
     return transition.commit(after, replies.promoted(after, event.percent))
 
 
+def start_failure(state: FunctionState, number: int) -> str | None:
+    """Return why a function does not start since a restart, an empty string if it does, or None if unknown.
+
+    A later revision proves as much as the restart's own, because it has new instances too.
+    """
+    restart, rollout = state.find_deployment(number), state.rollout
+    if restart and restart.failure and not restart.ready_at:
+        return restart.failure
+    if rollout is None or rollout.failure:
+        return rollout.failure if rollout else ""
+    if rollout.canary_steps and rollout.is_stable_outdated and rollout.stable_revision:
+        return f"revision {rollout.stable}, which shares the traffic with the canary, did not start again"
+    return "" if rollout.step_at else None
+
+
 def needs_observation(state: FunctionState) -> bool:
     """Whether the status of the newest deployment has to be read from Knative."""
     return state.deployment is not None and (state.rollout is not None or not state.deployment.revision)

@@ -12,7 +12,7 @@ from dataclasses import field, fields, is_dataclass, make_dataclass, replace
 from enum import Enum
 from functools import cache, partial
 from types import NoneType
-from typing import Any, Final, get_args, get_origin, get_type_hints
+from typing import Any, Final, TypeVar, cast, get_args, get_origin, get_type_hints
 
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
@@ -35,6 +35,8 @@ RECORD: Final = "record"
 _NEWER_FIELDS: Final = "newer_fields"
 """Name of the dictionary with an object's fields that only a newer version knows."""
 
+_T = TypeVar("_T")
+
 
 class UnreadableRecord(ValueError):
     """The text is not a record, or its version is not supported."""
@@ -50,14 +52,20 @@ def dumps(state: FunctionState) -> str:
         **_fields(state),
         **{name: value for name, value in approval_fields.items() if value},
     }
-    data |= {name: json.loads(_encode(data[name])) for name in _CONVERTED_FIELDS if name in data}
-    compat.write_record(data, json.loads(_encode(state.spec)))
-    return _encode(data)
+    data |= {name: json.loads(encode(data[name])) for name in _CONVERTED_FIELDS if name in data}
+    compat.write_record(data, json.loads(encode(state.spec)))
+    return encode(data)
 
 
-def _encode(data: object) -> str:
+def encode(data: object) -> str:
+    """Serialize a dataclass, or JSON values that contain some. `decode` is the inverse."""
     # Frozen dataclasses cannot contain themselves, and the check would take a tenth of the time.
     return json.dumps(data, separators=(",", ":"), default=_to_json, check_circular=False)
+
+
+def decode(kind: type[_T], text: str | bytes) -> _T:
+    """Return the dataclass instance that `encode` wrote."""
+    return cast(_T, _from_json(kind, json.loads(text)))
 
 
 def loads(text: str) -> FunctionState:

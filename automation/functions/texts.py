@@ -166,6 +166,7 @@ _ACTIONS_BY_KIND: Final = {
     "command.build.cancel": "cancel the build",
     "build.complete": "roll out the build",
     "command.function.promote": "change the traffic split",
+    "secret.set": "change a secret",
 }
 """The action that each kind of event requests, except for deployments."""
 

@@ -1,4 +1,4 @@
-"""`secret set|ls|rm`: manage secret environment variables.
+"""`secret set|import|ls|rm`: manage secret environment variables.
 
 Each function has one Secret, and each stage of a tenant has one that its functions share. See
 `kn_lambda.function_secrets` for how they are written.
@@ -7,27 +7,30 @@ Each function has one Secret, and each stage of a tenant has one that its functi
 import contextlib
 import shlex
 from argparse import Namespace
+from collections.abc import Collection, Mapping
 from dataclasses import replace
+from difflib import get_close_matches
 from pathlib import Path
+from typing import Any
 
-from automation.functions.texts import VARIABLE_NAME, secret_command, secret_references
+from automation.functions.texts import VARIABLE_NAME, secret_command
 from components import stages
-from kn_lambda import conditions, prompts, rollout
+from kn_lambda import prompts, rollout, secret_input
 from kn_lambda.client import Service, connect_service, function_path
-from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
+from kn_lambda.commands import secret_rotation
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of, qualify_name, require_tenant
+from kn_lambda.function_names import folder_of, name_of, qualify_name, require_tenant
 from kn_lambda.function_secrets import FunctionSecret, SecretOwner, open_secret
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, summarize_names
 
+References = Mapping[str, Collection[str]]
+"""The `SECRET/KEY` that each function of a stage uses, by the function's full name."""
 
-def set_value(args: Namespace, output: Output) -> None:
-    """Store a value from a prompt or standard input, and restart the functions that use it.
 
-    The exit status reflects only whether the value was stored. A failed restart is a warning.
-    """
+def set_value(args: Namespace, output: Output) -> int:
+    """Store a value from a prompt or standard input, and restart the functions that use it."""
     if "=" in args.key:
         raise CommandError(
             "pass only the key, not the value: arguments are visible to other users and are saved in the "
@@ -43,19 +46,69 @@ def set_value(args: Namespace, output: Output) -> None:
     rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
         secret = open_secret(args, service, _find_owner(args, service))
-        value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
-        if b"\0" in value:
-            raise CommandError(
-                "environment variables cannot contain NUL bytes; encode the value in base64", Exit.USAGE_ERROR
-            )
-        secret.write(args.key, value)
-        if args.plan:
-            _preview_set(service, secret, args, output)
-            return
-        output.info(f"stored {args.key} in {secret}")
-        restarts = _apply_value(service, secret, args, output)
-    result = {"secret": secret.name, "key": args.key, "restarts": [restart.as_json() for restart in restarts]}
-    output.result(result, "", [f"{secret.name}/{args.key}"])
+        references = _check_target(service, secret, [args.key], output)
+        data = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
+        value = secret_input.parse_value(args.key, data, output.warn)
+        fields = {"key": args.key, **secret_input.measure(value)}
+        return _store(service, secret, {args.key: value}, references, fields, args, output)
+
+
+def import_file(args: Namespace, output: Output) -> int:
+    """Store all values of a .env file as one change, so that each function restarts once."""
+    rollout.deadline(args.timeout)
+    values = secret_input.read_env_file(args.file, output.warn)
+    with connect_service(args) as service:
+        secret = open_secret(args, service, _find_owner(args, service))
+        references = _check_target(service, secret, values, output)
+        # A .env file usually has the values for development.
+        if replaced := ", ".join(key for key in secret.list_keys() if key in values):
+            action = f"the stored value of {replaced} in {_describe_owner(secret.owner)}"
+            if prompts.can_prompt(args, output) and not args.plan:
+                prompts.confirm(f"replace {action}", args, output)
+            elif not args.yes:
+                output.warn(f"this replaces {action}")
+        fields = {"keys": [{"key": key, **secret_input.measure(value)} for key, value in values.items()]}
+        return _store(service, secret, values, references, fields, args, output)
+
+
+def _store(
+    service: Service,
+    secret: FunctionSecret,
+    values: Mapping[str, str],
+    references: References,
+    fields: Mapping[str, Any],
+    args: Namespace,
+    output: Output,
+) -> Exit:
+    """Store values, wait for the restarts, and print the result with `fields`."""
+    change = secret_rotation.store(service, secret, values, args, output)
+    sizes = "; ".join(f"{key} ({secret_input.describe_size(value)})" for key, value in values.items())
+    place, names = _describe_owner(secret.owner), [f"{secret.name}/{key}" for key in values]
+    if args.plan:
+        restarts = secret_rotation.describe_restarts(change, args)
+        for restart in restarts:
+            if restart["result"] == "planned":
+                output.info(f"{restart['name']} would be restarted")
+        if change["gates"]:
+            output.info(f"this change requires approval ({', '.join(change['gates'])})")
+        details = {"secret": secret.name, **fields, "restarts": restarts}
+        print_dry_run(output, f"{sizes} would be stored in {place}", names[0], **details)
+        return Exit.DONE
+    is_parked = change["status"] == "parked"
+    output.info(f"submitted {sizes} for {place}" if is_parked else f"stored {sizes} in {place}")
+    if not (is_parked or args.no_wait):
+        change = secret_rotation.wait(service, change, rollout.deadline(args.timeout), output)
+    status = secret_rotation.report(service, change, args, output)
+    _explain_unused(secret.owner, values, references, args, output)
+    restarts = secret_rotation.describe_restarts(change, args)
+    output.result(
+        {"secret": secret.name, **fields, "status": change["status"], "restarts": restarts}, "", names
+    )
+    return status
+
+
+def _describe_owner(owner: SecretOwner) -> str:
+    return f"the secrets of {owner.full_name}" if owner.function else f"the shared secrets of {owner.tenant}"
 
 
 def _find_owner(args: Namespace, service: Service) -> SecretOwner:
@@ -71,66 +124,74 @@ def _find_owner(args: Namespace, service: Service) -> SecretOwner:
     return SecretOwner(*qualify_name(args.name, settings).split("/"))
 
 
-def _preview_set(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> None:
-    """Print where the value would be stored, and which functions would restart."""
-    names = find_consumers(service, secret.owner, args.key)
-    if args.no_restart:
-        restarts = [Restart(name, "skipped") for name in names]
+def _check_target(
+    service: Service, secret: FunctionSecret, keys: Collection[str], output: Output
+) -> References:
+    """Warn if a value would not reach the function that the user probably means. Return the references.
+
+    After a leak, such a mistake would leave the old value in use.
+    """
+    owner, references = secret.owner, dict[str, Collection[str]]()
+    with contextlib.suppress(CommandError):  # The cluster can be used without the control plane.
+        functions = service.paginate("functions", third_party_id=owner.tenant)
+        references = {
+            name_of(function): function.get("secrets", ())
+            for function in functions
+            if function["third_party_id"] == owner.tenant and function["phase"] != "deleted"
+        }
+    if owner.function and references and owner.full_name not in references:
+        similar = _suggest(owner.function, [name.partition("/")[2] for name in references])
+        (output.warn if similar else output.info)(f"{owner.full_name} is not deployed{similar}")
+    used = {reference for each in references.values() for reference in each}
+    if owner.function:
+        known = {reference.partition("/")[2] for reference in references.get(owner.full_name, ())}
     else:
-        restarts = preview_restarts(service, names, output)
-    print_dry_run(
-        output,
-        f"{args.key} would be stored in {secret}",
-        f"{secret.name}/{args.key}",
-        secret=secret.name,
-        key=args.key,
-        restarts=[restart.as_json() for restart in restarts],
-    )
+        known = {key for key in secret.list_keys() if f"{secret.name}/{key}" in used}
+    for key in keys:
+        is_new = key not in (*known, *secret.list_keys())
+        if is_new and (similar := _suggest(key, known.difference(keys))):
+            output.warn(f"no function uses {key}{similar}")
+        for name in () if owner.function else references:
+            own = SecretOwner(*name.split("/"))
+            if f"{own.secret_name}/{key}" in references[name]:
+                output.warn(
+                    f"{name} has its own value of {key}, which this does not change\n"
+                    f"  to change it: kn-lambda {secret_command('set', *own, key)}"
+                )
+    return references
 
 
-def _apply_value(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> list[Restart]:
-    """Restart the functions that use the stored key. If none do, print how to use it."""
-    try:
-        names = find_consumers(service, secret.owner, args.key)
-    except CommandError as error:
-        message = f"the value is stored, but no function was restarted: {error.message}"
-        raise CommandError(message, error.status, f"restart {secret.owner.full_name or 'NAME'}") from error
-    if not names:
-        _explain_unused(service, secret.owner, args, output)
-    elif args.no_restart:
-        output.info("  running instances keep the old value")
-        conditions.print_next_commands((f"restart {name}" for name in names), output)
-        return [Restart(name, "skipped") for name in names]
-    deadline = None if args.no_wait else rollout.deadline(args.timeout)
-    return restart_consumers(service, names, args.key, deadline, output)
+def _suggest(name: str, candidates: Collection[str]) -> str:
+    by_lower_case = {candidate.lower(): candidate for candidate in candidates}
+    matches = get_close_matches(name.lower(), by_lower_case, n=1, cutoff=0.8)
+    return f"; did you mean {by_lower_case[matches[0]]}?" if matches else ""
 
 
-def _explain_unused(service: Service, owner: SecretOwner, args: Namespace, output: Output) -> None:
-    """Print how to use a value that no function references."""
-    key = args.key
-    if not owner.function:
-        output.info(f"  next: deploy the functions that have `secrets: [{key}]` under spec in function.yaml")
-        return
-    if _uses_shared_value(service, owner, key):
-        shared = SecretOwner(owner.tenant)
-        output.info(f"  {owner.full_name} uses the shared value of {key} until its next deployment")
-        output.info(f"  to use the new value: kn-lambda {_deploy_command(owner, args)}")
-        output.info(
+def _explain_unused(
+    owner: SecretOwner, keys: Collection[str], references: References, args: Namespace, output: Output
+) -> None:
+    """Print how to use the values that no function references."""
+    shared, used = SecretOwner(owner.tenant), {entry for each in references.values() for entry in each}
+    unused = [key for key in keys if f"{owner.secret_name}/{key}" not in used]
+    overriding = [
+        key for key in unused if f"{shared.secret_name}/{key}" in references.get(owner.full_name, ())
+    ]
+    for key in overriding:
+        output.warn(
+            f"{owner.full_name} uses the shared value of {key} until its next deployment\n"
+            f"  to use the new value: kn-lambda {_deploy_command(owner, args)}\n"
             f"  to change the shared value instead: kn-lambda {secret_command('rm', *owner, key)} && "
             f"kn-lambda {secret_command('set', *shared, key)}"
         )
-    else:
-        flag = "" if key in _listed_secrets(owner, args) else f" --secret {key}"
-        output.info(f"  next: kn-lambda {_deploy_command(owner, args)}{flag}")
-
-
-def _uses_shared_value(service: Service, owner: SecretOwner, key: str) -> bool:
-    with contextlib.suppress(CommandError):  # The value is stored, so the command must not fail.
-        details = service.find(function_path(owner.full_name))
-        return bool(details) and f"{SecretOwner(owner.tenant).secret_name}/{key}" in secret_references(
-            details
+    unused = [key for key in unused if key not in overriding]
+    if unused and owner.function:
+        flags = "".join(f" --secret {key}" for key in unused if key not in _listed_secrets(owner, args))
+        output.info(f"  next: kn-lambda {_deploy_command(owner, args)}{flags}")
+    elif unused:
+        listed = ", ".join(unused)
+        output.info(
+            f"  next: deploy the functions that have `secrets: [{listed}]` under spec in function.yaml"
         )
-    return False
 
 
 def _listed_secrets(owner: SecretOwner, args: Namespace) -> list[str]:
@@ -150,10 +211,14 @@ def list_keys(args: Namespace, output: Output) -> None:
     """List the keys, without their values."""
     with connect_service(args) as service:
         secret = open_secret(args, service, _find_owner(args, service))
-        keys = secret.list_keys()
+        keys, owner = secret.list_keys(), secret.owner
+        shared_keys = _keys_in_use(service, owner, SecretOwner(owner.tenant)) if owner.function else set()
     output.result(keys, "\n".join(keys), keys)
-    if not keys:
-        owner = secret.owner
+    for key, time in secret.restored.items():
+        output.warn(f"the last change of {key} was rolled back {output.format_time(time)}: a restart failed")
+    if shared_keys:
+        output.info(f"{owner.full_name} uses the shared value of {', '.join(sorted(shared_keys))}")
+    elif not keys:
         output.info(
             f"{owner.full_name} has no secrets" if owner.function else f"{owner.tenant} has no shared secrets"
         )
@@ -170,7 +235,7 @@ def remove(args: Namespace, output: Output) -> None:
                 _format_command(args, "ls"),
             )
         _require_unused(service, secret.owner, args)
-        secret.write(args.key, None)
+        secret.write({args.key: None})
     if args.plan:
         message = f"{args.key} would be deleted from {secret}"
         print_dry_run(output, message, f"{secret.name}/{args.key}", secret=secret.name, key=args.key)
@@ -182,7 +247,7 @@ def remove(args: Namespace, output: Output) -> None:
 def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> None:
     """Raise CommandError if a function references the key."""
     key, shared = args.key, SecretOwner(owner.tenant)
-    if owner.function and key in _keys_in_use(service, owner):
+    if owner.function and key in _keys_in_use(service, owner, owner):
         deploy = _deploy_command(owner, args)
         hint = f"{deploy} --unset {key}"
         if key in _listed_secrets(owner, args):
@@ -195,7 +260,7 @@ def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> No
             Exit.USAGE_ERROR,
             hint,
         )
-    if not owner.function and (names := find_consumers(service, owner, key)):
+    if not owner.function and (names := secret_rotation.find_consumers(service, owner, [key])):
         raise CommandError(
             f"cannot delete {key}: it is used by {summarize_names(names)}, which could not start without it",
             Exit.USAGE_ERROR,
@@ -203,9 +268,9 @@ def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> No
         )
 
 
-def _keys_in_use(service: Service, owner: SecretOwner) -> set[str]:
-    """Return the keys of a function's own Secret that its variables reference."""
-    references = service.find(function_path(owner.full_name)).get("configuration", {}).get("secrets", ())
+def _keys_in_use(service: Service, function: SecretOwner, owner: SecretOwner) -> set[str]:
+    """Return the keys of `owner`'s Secret that a function's variables reference."""
+    references = service.find(function_path(function.full_name)).get("configuration", {}).get("secrets", ())
     return {reference["key"] for reference in references if reference["secret"] == owner.secret_name}
 
 

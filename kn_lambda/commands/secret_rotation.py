@@ -1,115 +1,198 @@
-"""Restarts the functions that use a secret value. Instances read their variables only when they start."""
+"""Stores secret values, and follows the restarts of the functions that use them.
 
+The control plane restarts the functions, and restores the previous values if that fails. The CLI sends the
+restarts itself only if the values bypass that: written to the cluster, or to an older control plane.
+"""
+
+import time
 from argparse import Namespace
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Collection, Mapping
+from typing import Any, Final
 
 from automation.functions.texts import secret_references
-from kn_lambda import rollout
-from kn_lambda.client import Service, function_path
+from kn_lambda import conditions, rollout
+from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
-from kn_lambda.function_secrets import SecretOwner
+from kn_lambda.function_secrets import FunctionSecret, SecretOwner
 from kn_lambda.output import Output
 from kn_lambda.plans import other_user_flag
 from kn_lambda.restoration import all_functions
 
+Change = dict[str, Any]
+"""A `SecretChange` of the OpenAPI document."""
 
-@dataclass
-class Restart:
-    """The restart of one function."""
-
-    name: str
-    result: str = "started"
-    """`started`, `ready`, `pending_approval`, `not_ready`, `failed`, `skipped`, or `planned` in a dry run."""
-    message: str = ""
-    reply: dict[str, Any] = field(default_factory=dict)
-
-    def as_json(self) -> dict[str, Any]:
-        """Return an item of `restarts` in the output of `secret set`."""
-        details = {"revision": self.reply.get("revision"), "plan_id": self.reply.get("plan_id")}
-        return {"name": self.name, "result": self.result, "message": self.message or None, **details}
+_IN_PROGRESS: Final = ("applying", "restarting", "restoring")
+_POLL_SECONDS: Final = 0.5
 
 
-def find_consumers(service: Service, owner: SecretOwner, key: str) -> list[str]:
-    """Return the functions that use a key of `owner`'s Secret. Raises CommandError."""
-    reference = f"{owner.secret_name}/{key}"
+def store(
+    service: Service, secret: FunctionSecret, values: Mapping[str, str], args: Namespace, output: Output
+) -> Change:
+    """Store values, or submit them for approval. Raises CommandError."""
+    if change := secret.change(values, restart=not args.no_restart):
+        return change
+    output.warn(
+        f"{secret} is written directly: no approval gate holds the value, and a failed restart does not "
+        "restore the previous one"
+    )
+    secret.write({key: value.encode() for key, value in values.items()})
+    try:
+        names = find_consumers(service, secret.owner, values)
+    except CommandError as error:
+        message = f"the value is stored, but no function was restarted: {error.message}"
+        hint = f"restart {secret.owner.full_name or 'NAME'}"
+        raise (error if args.plan else CommandError(message, error.status, hint)) from None
+    result = "skipped" if args.no_restart else "started"
+    restarts = [
+        {"name": name, "result": result, "message": None, "revision": None}
+        | ({} if args.no_restart or args.plan else _request_restart(service, name, values))
+        for name in names
+    ]
+    return {"id": None, "keys": sorted(values), "status": "applied", "gates": [], "restarts": restarts}
+
+
+def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) -> list[str]:
+    """Return the functions that use one of these keys of `owner`'s Secret. Raises CommandError."""
+    references = {f"{owner.secret_name}/{key}" for key in keys}
     # An older control plane omits secret references from the function list, but includes them in a function's
     # details.
-    owner_details = service.find(function_path(owner.full_name)) if owner.function else {}
-    names = [owner.full_name] if owner_details and reference in secret_references(owner_details) else []
+    details = service.find(function_path(owner.full_name)) if owner.function else {}
+    names = [owner.full_name] if details and references.intersection(secret_references(details)) else []
     names += (
-        name_of(function) for function in all_functions(service) if reference in function.get("secrets", ())
+        name_of(function)
+        for function in all_functions(service)
+        if references.intersection(function.get("secrets", ()))
     )
     return list(dict.fromkeys(names))
 
 
-def restart_consumers(
-    service: Service, names: list[str], key: str, deadline: float | None, output: Output
-) -> list[Restart]:
-    """Restart functions in parallel, and wait for them until the deadline, if there is one.
-
-    A failure affects only its function, and is printed as a warning with the next step.
-    """
-    restarts = [Restart(name) for name in names]
-    for restart in restarts:
-        _start(service, restart, key, output)
-    for restart in restarts:
-        if deadline is not None and restart.result == "started":
-            # Check each function at least once, even if the deadline passed while waiting for an earlier one.
-            _wait(service, restart, key, max(deadline, rollout.deadline("1s")), output)
-    return restarts
-
-
-def preview_restarts(service: Service, names: list[str], output: Output) -> list[Restart]:
-    """Plan the restart of each function, and report those that would fail or require approval."""
-    flags = Namespace(reason="", id="", plan=True, plan_id="")
-    restarts = [Restart(name, "planned") for name in names]
-    for restart in restarts:
-        try:
-            gates = request_restart(service, restart.name, flags).get("gates")
-        except CommandError as error:
-            restart.result, restart.message = "failed", error.message
-            output.warn(f"{restart.name} could not be restarted: {error.message}")
-            continue
-        restart.message = f"the restart requires approval ({', '.join(gates)})" if gates else ""
-        output.info("; ".join(filter(None, (f"{restart.name} would be restarted", restart.message))))
-    return restarts
-
-
-def _start(service: Service, restart: Restart, key: str, output: Output) -> None:
-    flags = Namespace(reason=f"the secret {key} was changed", id="", plan=False, plan_id="")
+def wait(service: Service, change: Change, deadline: float, output: Output) -> Change:
+    """Wait until the restarts have ended, or until the deadline. Return the change as it is then."""
+    for restart in change["restarts"]:
+        if restart["result"] == "started":
+            output.info(f"restarting {restart['name']}")
+    if change["id"] is None:
+        restarts = [each | _wait_for_restart(service, each, deadline, output) for each in change["restarts"]]
+        return change | {"restarts": restarts}
+    has_failed = False
     try:
-        restart.reply = request_restart(service, restart.name, flags)
-    except CommandError as error:
-        restart.result, restart.message = "failed", error.message
-        remedy = (
-            error.remedy if error.hint.startswith("deploy ") else f"next: kn-lambda restart {restart.name}"
+        while change["status"] in _IN_PROGRESS and time.monotonic() < deadline:
+            time.sleep(_POLL_SECONDS)
+            # During a rolling update, a replica of the previous release does not have the route.
+            change = service.find(build_path("secret-changes", change["id"])) or change
+            if change["status"] == "restoring" and not has_failed:
+                has_failed = True
+                output.info("a restart has failed; restoring the previous value")
+    except KeyboardInterrupt:
+        raise KeyboardInterrupt(
+            "the restarts continue, and the previous value is restored if one fails\n"
+            f"  to follow them: kn-lambda describe {_first_name(change)} --watch"
+        ) from None
+    return change
+
+
+def report(service: Service, change: Change, args: Namespace, output: Output) -> Exit:
+    """Print the outcome of a change, and return the exit status."""
+    keys, restarts = ", ".join(change["keys"]), change["restarts"]
+    if change["status"] == "parked":
+        output.info(f"pending approval ({', '.join(change['gates'])}); the functions keep the old value")
+        output.info(
+            f"  next, as a different user: kn-lambda approve {change['id']}{other_user_flag(service)}"
         )
-        _warn(restart, key, remedy, output)
-        return
-    if restart.reply["status"] == "parked":
-        restart.result = "pending_approval"
-        restart.message = f"the restart requires approval ({', '.join(restart.reply['gates'])})"
-        approve = f"kn-lambda approve {restart.reply['plan_id']}{other_user_flag(service)}"
-        _warn(restart, key, f"next, as a different user: {approve}", output)
-    else:
-        output.info(f"restarting {restart.name}")
+        return Exit.WAITS
+    if args.no_restart and restarts:
+        output.warn(f"no restart has checked {keys}: running instances keep the old value, new ones do not")
+        conditions.print_next_commands((f"restart {restart['name']}" for restart in restarts), output)
+        return Exit.DONE
+    failed = [restart for restart in restarts if restart["result"] == "failed"]
+    if change.get("restored"):
+        output.error(_rollback_error(change, failed))
+        return Exit.FAILED
+    for restart in restarts:
+        name, result = restart["name"], restart["result"]
+        if result == "ready":
+            output.info(f"revision {restart['revision']} of {name} is ready and uses the new value")
+        elif result == "failed":
+            problem = f"{name} did not restart with the new value of {keys}, which stays stored"
+            output.error(CommandError(f"{problem}: {restart['message']}", hint=f"describe {name}"))
+        elif result == "pending_approval":
+            approve = f"kn-lambda approve {restart['plan_id']}{other_user_flag(service)}"
+            _warn_of_old_value(restart, keys, f"next, as a different user: {approve}", output)
+        elif result == "started" and args.no_wait:
+            output.info(f"restarting {name}")
+        elif result == "started":
+            _warn_of_old_value(restart, keys, f"see: kn-lambda describe {name} --watch", output)
+    if change["status"] in _IN_PROGRESS:
+        output.info("  if a restart fails, the previous value is restored, and `secret ls` says so")
+    return Exit.FAILED if failed else Exit.DONE
 
 
-def _wait(service: Service, restart: Restart, key: str, deadline: float, output: Output) -> None:
+def describe_restarts(change: Change, args: Namespace) -> list[dict[str, Any]]:
+    """Return `restarts` of the command's JSON output."""
+    is_parked = change["status"] == "parked"
+    unfinished = "planned" if args.plan else "started" if args.no_wait else "not_ready"
+    approval = f"the restart requires approval ({', '.join(change['gates'])})" if change["gates"] else None
+    results = {"started": "pending_approval" if is_parked else unfinished}
+    return [
+        {
+            "name": restart["name"],
+            "result": results.get(restart["result"], restart["result"]),
+            "message": restart["message"] or approval,
+            "revision": restart["revision"],
+            "plan_id": change["id"] if is_parked else restart.get("plan_id"),
+        }
+        for restart in change["restarts"]
+    ]
+
+
+def _rollback_error(change: Change, failed: list[dict[str, Any]]) -> CommandError:
+    lines = [
+        f"{restart['name']} did not start with the new value: {restart['message']}" for restart in failed
+    ]
+    lines = lines or ["a function of another tenant did not start with the new value"]
+    lines.append(f"the previous value of {', '.join(change['restored'])} was restored")
+    if kept := sorted({*change["keys"]} - {*change["restored"]}):
+        lines.append(f"the new value of {', '.join(kept)} stays, because there is no previous one")
+    if broken := [restart["name"] for restart in change["recoveries"] if restart["result"] == "failed"]:
+        lines.append(
+            f"{', '.join(broken)} does not start with the previous value either; if you store the new value "
+            "again, that no longer undoes the change"
+        )
+    return CommandError("\n".join(lines), hint=f"logs {failed[0]['name']}" if failed else "")
+
+
+def _first_name(change: Change) -> str:
+    return str(change["restarts"][0]["name"]) if change["restarts"] else "NAME"
+
+
+def _warn_of_old_value(restart: Mapping[str, Any], keys: str, remedy: str, output: Output) -> None:
+    reason = restart["message"] or "its restart is not ready yet"
+    output.warn(f"{restart['name']} may still use the old value of {keys}: {reason}\n  {remedy}")
+
+
+def _request_restart(service: Service, name: str, keys: Collection[str]) -> dict[str, Any]:
+    flags = Namespace(reason=f"the secret {', '.join(keys)} was changed", id="", plan=False, plan_id="")
     try:
-        function = wait_for_restart(service, restart.name, restart.reply, deadline, output)
+        reply = request_restart(service, name, flags)
     except CommandError as error:
-        restart.result = "not_ready" if error.status in (Exit.LATE, Exit.WAITS) else "failed"
-        restart.message = error.message
-        _warn(restart, key, error.remedy or f"see: kn-lambda describe {restart.name}", output)
-        return
-    restart.result = "ready"
-    output.info(f"revision {function['revision']} of {restart.name} is ready and uses the new value")
+        return {"result": "failed", "message": "\n  ".join(filter(None, (error.message, error.remedy)))}
+    if reply["status"] == "parked":
+        message = f"the restart requires approval ({', '.join(reply['gates'])})"
+        return {"result": "pending_approval", "message": message, "plan_id": reply["plan_id"]}
+    return {"revision": reply.get("revision")}
 
 
-def _warn(restart: Restart, key: str, remedy: str, output: Output) -> None:
-    problem = f"{restart.name} may still use the old value of {key}: {restart.message}"
-    output.warn(f"{problem}\n  {remedy}")
+def _wait_for_restart(
+    service: Service, restart: Mapping[str, Any], deadline: float, output: Output
+) -> dict[str, Any]:
+    if restart["result"] != "started":
+        return {}
+    try:
+        # Check each function at least once, even if the deadline passed while waiting for an earlier one.
+        wait_for_restart(service, restart["name"], restart, max(deadline, rollout.deadline("1s")), output)
+    except CommandError as error:
+        is_late = error.status in (Exit.LATE, Exit.WAITS)
+        return {"result": "started" if is_late else "failed", "message": error.message}
+    return {"result": "ready"}

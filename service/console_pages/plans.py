@@ -37,13 +37,19 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def show(request: Request) -> Response:
         plan_id = await plans.resolve_plan_id(automation, request)
+        change = await plans.find_secret_change(automation, plan_id)
         matches = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not matches:
             raise NotFound(
                 await automation.plan_end_reason(plan_id)
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
-        plan, problem = await preview_changes(request, plan_id)
+        plan: dict[str, Any] | None
+        if change:
+            summary = [line.as_json() for line in change.summary]
+            plan, problem = {"summary": summary, "steps": [], "reason": None}, ""
+        else:
+            plan, problem = await preview_changes(request, plan_id)
         sender, pending_plan = request.state.holder.sender, matches[0]
         is_own_plan = approval_policy.is_same_person(
             (sender.name, *sender.also), (pending_plan["parked_by"] or "",)

@@ -13,9 +13,12 @@ from automation import large_payloads
 from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import PLAN_ID, TENANT_ID, Fields, Syntax, format_value
-from automation.events.model import Event, Reply, Sender
+from automation.events.model import Event, FunctionId, Reply, Sender
 from automation.functions.approval_policy import PARKED, ApprovalOutcome
+from automation.functions.plan_model import PendingApproval
 from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
+from automation.secret_changes import SecretChange, Status
+from automation.secret_rotation import restart_event
 from components import stages
 from service.cloudevents import read_stored, reply_body
 from service.dependencies import ServiceDependencies
@@ -88,6 +91,13 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
     """
     automation, context = service.automation, request.state.context
     plan_id = await resolve_plan_id(automation, request)
+    if change := await find_secret_change(automation, plan_id):
+        change = await automation.secret_rotation.approve(change, request.state.holder.sender, context.tenant)
+        effect = (
+            "new instances get the new value" if change.skips_restarts else "its functions are restarting"
+        )
+        reply = Reply(status="updated", message=f"the change of {change.subject} is approved, and {effect}")
+        return restart_event(change, change.gated[0]), reply
     try:
         return await resend_event(service, context, plan_id, {"planid": plan_id})
     except PlanOutdated:
@@ -105,6 +115,21 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
             "that plan instead",
             details=(str(reply.fields["plan_id"]),),
         ) from None
+
+
+async def find_secret_change(automation: Automation, plan_id: str) -> SecretChange | None:
+    """Return the change of secrets that a plan stands for, if any. Raises NotFound if it is not pending."""
+    change = await automation.find_secret_change(plan_id)
+    if change is None or change.is_pending(automation.deps.clock()):
+        return change
+    reason = f": {change.rejection}" if change.rejection else ""
+    outcome = {
+        Status.PARKED: "has expired",
+        Status.EXPIRED: "has expired",
+        Status.SUPERSEDED: "was superseded by a later one",
+        Status.REJECTED: f"was rejected by {change.decided_by or 'someone'}{reason}",
+    }.get(change.status, "is already approved")
+    raise NotFound(f"this change of {change.subject} {outcome}")
 
 
 async def resend_event(
@@ -132,7 +157,12 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
     """Reject the plan in the request path, and return the response body. Raises NotFound."""
     plan_id, holder = await resolve_plan_id(automation, request), request.state.holder
     outcome = ApprovalOutcome(reason=reason, by=holder.name)
-    rejected = await automation.reject_plan(plan_id, outcome)
+    rejected: tuple[FunctionId, PendingApproval] | None
+    if change := await find_secret_change(automation, plan_id):
+        await automation.secret_rotation.reject(change, outcome)
+        rejected = change.gated[0], change.approval
+    else:
+        rejected = await automation.reject_plan(plan_id, outcome)
     if rejected is None:
         raise NotFound(
             await automation.plan_end_reason(plan_id)

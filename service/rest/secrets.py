@@ -3,18 +3,22 @@
 Values are never returned.
 """
 
-from typing import Final
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.errors import InvalidEvent
-from automation.events.field_readers import TENANT_ID, format_value
+from automation import secret_values
+from automation.errors import ApprovalPending, InvalidEvent
+from automation.events.field_readers import PLAN_ID, TENANT_ID, format_value
 from automation.events.function_spec.env import VARIABLE_NAME
 from automation.events.model import FunctionId
 from automation.function_secrets import secret_name_of, shared_owner
+from automation.secret_changes import Restart, SecretChange, Status
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound
+from service.request_body import read_object
 from service.responses import JSONResponse
 from service.rest.parameters import function_from_path, is_dry_run
 from service.routing import Endpoint
@@ -22,8 +26,11 @@ from service.tenant_scope import select_tenant
 
 PATH: Final = "/functions/{third_party_id}/{parser_id}/secrets"
 SHARED_PATH: Final = "/tenants/{third_party_id}/secrets"
-MAX_VALUE_BYTES: Final = 127 * 1024
-"""Linux cannot start a process with a variable of over 128 KiB, including its name."""
+
+_EXAMPLE: Final = '{"values": {"API_KEY": "…"}, "restart": true}'
+_FIELDS: Final = ("values", "restart")
+_MAX_BODY_BYTES: Final = 2 * 1024 * 1024
+"""Kubernetes limits a Secret to 1 MiB, and JSON needs room for escapes."""
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
@@ -32,39 +39,113 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def list_keys(request: Request) -> Response:
         owner = _owner_from_path(request)
-        keys = await automation.secrets.list_keys(owner)
-        return JSONResponse({"secret": secret_name_of(owner), "keys": keys})
+        keys = await automation.secrets.inspect(owner, _describe_keys)
+        return JSONResponse({"secret": secret_name_of(owner), **keys})
+
+    async def store(request: Request, values: Mapping[str, bytes], *, restart: bool) -> SecretChange:
+        if problems := [problem for entry in values.items() if (problem := _find_problem(*entry))]:
+            raise InvalidEvent("; ".join(problems), details=tuple(problems))
+        owner, sender = _owner_from_path(request), request.state.holder.sender
+        return await automation.secret_rotation.set_values(
+            owner, values, sender, restart=restart, dry_run=is_dry_run(request)
+        )
+
+    async def set_values(request: Request) -> Response:
+        _owner_from_path(request)
+        values, restart = _parse_request(await read_object(request, _EXAMPLE, _MAX_BODY_BYTES))
+        return JSONResponse(_describe(await store(request, values, restart=restart), request))
 
     async def set_value(request: Request) -> Response:
-        owner, key, dry_run = _owner_from_path(request), request.path_params["key"], is_dry_run(request)
-        if not VARIABLE_NAME.accepts(key):
-            raise InvalidEvent(f"key: {format_value(key)} is not allowed; allowed: {VARIABLE_NAME.allowed}")
-        value = await service.read(request, limit_bytes=MAX_VALUE_BYTES)
-        if b"\0" in value:
-            raise InvalidEvent("environment variables cannot contain NUL bytes; encode the value in base64")
-        await automation.secrets.write(owner, key, value, dry_run=dry_run)
+        owner, key = _owner_from_path(request), request.path_params["key"]
+        value = await service.read(request, limit_bytes=secret_values.MAX_VALUE_BYTES)
+        change = await store(request, {key: value}, restart=False)
+        if change.status is Status.PARKED:  # Clients of this route take any success for a stored value.
+            raise ApprovalPending(
+                f"{key} is not stored: it is pending approval (gates: {', '.join(change.gates)}); "
+                f"have another user approve {change.id}, and then restart the functions that use the value",
+                details=(change.id,),
+            )
         return JSONResponse({"secret": secret_name_of(owner), "key": key})
 
     async def delete(request: Request) -> Response:
         owner, key, dry_run = _owner_from_path(request), request.path_params["key"], is_dry_run(request)
-        if key not in await automation.secrets.list_keys(owner):
+        if key not in await automation.secrets.inspect(owner, secret_values.user_keys):
             path = (PATH if "parser_id" in request.path_params else SHARED_PATH).format(**vars(owner))
             raise NotFound(
                 f"the Secret {secret_name_of(owner)} has no key {format_value(key)}; "
                 f"GET {path} lists its keys"
             )
-        await automation.secrets.write(owner, key, None, dry_run=dry_run)
+        sender, scope = request.state.holder.sender, select_tenant(request)
+        await automation.secret_rotation.delete(owner, key, sender, scope, dry_run=dry_run)
         return JSONResponse({"secret": secret_name_of(owner), "key": key})
 
+    async def get_change(request: Request) -> Response:
+        change_id = request.path_params["plan_id"]
+        change = await automation.find_secret_change(change_id) if PLAN_ID.accepts(change_id) else None
+        if change is None or not change.owner.matches(select_tenant(request)):
+            raise NotFound("no change of secrets has this ID")
+        return JSONResponse(_describe(change, request))
+
     return [
-        endpoint
-        for path in (PATH, SHARED_PATH)
-        for endpoint in (
-            Endpoint("GET", path, list_keys),
-            Endpoint("PUT", f"{path}/{{key}}", set_value),
-            Endpoint("DELETE", f"{path}/{{key}}", delete),
-        )
+        Endpoint("GET", "/secret-changes/{plan_id}", get_change),
+        *(
+            endpoint
+            for path in (PATH, SHARED_PATH)
+            for endpoint in (
+                Endpoint("GET", path, list_keys),
+                Endpoint("POST", path, set_values),
+                Endpoint("PUT", f"{path}/{{key}}", set_value),
+                Endpoint("DELETE", f"{path}/{{key}}", delete),
+            )
+        ),
     ]
+
+
+def _parse_request(body: Mapping[str, Any]) -> tuple[dict[str, bytes], bool]:
+    """Return the values, and whether to restart. Raises InvalidEvent, which quotes nothing of the body."""
+    values, restart = body.get("values"), body.get("restart", True)
+    is_valid = isinstance(values, dict) and values and all(isinstance(text, str) for text in values.values())
+    if not (is_valid and isinstance(restart, bool) and body.keys() <= set(_FIELDS)):
+        raise InvalidEvent(f"invalid body: send one or more strings by their keys, such as {_EXAMPLE}")
+    assert isinstance(values, dict)
+    return {key: text.encode(errors="surrogatepass") for key, text in values.items()}, restart
+
+
+def _find_problem(key: str, value: bytes) -> str:
+    if not VARIABLE_NAME.accepts(key):
+        return f"key: {format_value(key)} is not allowed; allowed: {VARIABLE_NAME.allowed}"
+    problem = secret_values.find_problem(value)
+    return problem and f"the value of {key} is not allowed: {problem}"
+
+
+def _describe_keys(data: secret_values.Data) -> dict[str, Any]:
+    restored = secret_values.restored_keys(data)
+    return {"keys": secret_values.user_keys(data), **({"restored": restored} if restored else {})}
+
+
+def _describe(change: SecretChange, request: Request) -> dict[str, Any]:
+    def describe_restarts(restarts: Iterable[Restart]) -> list[dict[str, Any]]:
+        return [
+            {
+                "name": str(restart.function),
+                "result": restart.result,
+                "message": restart.message or None,
+                "revision": restart.revision or None,
+            }
+            for restart in restarts
+            if restart.function.matches(select_tenant(request))
+        ]
+
+    return {
+        "id": change.id,
+        "secret": secret_name_of(change.owner),
+        "keys": change.keys,
+        "status": change.status,
+        "gates": change.gates,
+        "restarts": describe_restarts(change.restarts),
+        "restored": change.restored,
+        "recoveries": describe_restarts(change.recoveries),
+    }
 
 
 def _owner_from_path(request: Request) -> FunctionId:

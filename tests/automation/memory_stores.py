@@ -2,13 +2,14 @@
 
 import itertools
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import IO
 
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.periodic_tasks import Position
 from automation.ports import ByteStream, LiveLog, ObjectLocation
+from automation.secret_values import Data
 from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.languages import object_name
@@ -144,21 +145,22 @@ class MemorySecretStorage(Fake):
 
     def __init__(self) -> None:
         self.values: dict[tuple[str, str], bytes] = {}
+        self._lock = threading.RLock()
 
-    def list_keys(self, name: str) -> list[str]:
-        return sorted(key for secret, key in self.values if secret == name)
+    def read(self, name: str) -> dict[str, bytes]:
+        with self._lock:
+            return {key: value for (secret, key), value in self.values.items() if secret == name}
 
-    def write(self, name: str, key: str, value: bytes | None, *, dry_run: bool) -> None:
-        if dry_run:
-            return
-        if value is None:
-            self.values.pop((name, key), None)
-        else:
-            self.values[name, key] = value
+    def update(self, name: str, edit: Callable[[Data], Data], *, dry_run: bool) -> None:
+        with self._lock:
+            data = edit(self.read(name))
+            if not dry_run:
+                others = {entry: value for entry, value in self.values.items() if entry[0] != name}
+                self.values.clear()
+                self.values.update(others | {(name, key): value for key, value in data.items()})
 
     def delete(self, name: str) -> None:
-        for key in self.list_keys(name):
-            del self.values[name, key]
+        self.update(name, lambda data: {}, dry_run=False)
 
     def delete_certificate(self, name: str) -> None:
         self.values.pop((name, "tls.crt"), None)

@@ -71,9 +71,9 @@ def test_control_plane_deletes_only_its_own_empty_secrets(server, guarded, tmp_p
 
     config = settings(namespace=guarded, kubeconfig=str(kubeconfig))
     with contextlib.closing(KubernetesSecretStorage(config)) as storage:
-        storage.write("function-tp-p", "KEY", b"value", dry_run=False)
+        storage.update("function-tp-p", lambda data: {"previous.plan-1.KEY": b"value"}, dry_run=False)
         for name in ("function-tp-p", "function-tp-operators"):
-            storage.write(name, "KEY", None, dry_run=False)
+            storage.update(name, lambda data: {}, dry_run=False)
         issued = {"networking.internal.knative.dev/certificate-uid": "1"}
         for name, labels in (("issued.test", issued), ("uploaded.test", {})):
             certificate = {"type": "kubernetes.io/tls", "stringData": {"tls.crt": "", "tls.key": ""}}

@@ -49,7 +49,7 @@ def running(name, configuration=USES_KEY):
 
 
 class Platform:
-    """A fake local control plane and API server behind the scripted server."""
+    """A fake local control plane from before the routes for secrets, and its API server."""
 
     def __init__(self, server):
         self.states = [running("hello"), running("other"), running("unrelated", Configuration())]
@@ -61,6 +61,8 @@ class Platform:
         path = request.target.partition("?")[0]
         if path.startswith(SECRETS):
             return self.secrets_error or self.handle_secret(request, path)
+        if path.endswith("/secrets"):
+            return json_response(404, error="there is nothing at this path")
         if path == "/events":
             self.restarted.append(name := request.json()["subject"])
             return self.replies.get(name, RESTARTED)
@@ -131,10 +133,11 @@ def test_restart_exit_statuses(arguments, reply, state, status, message, platfor
     assert platform.restarted == (["shop/hello"] if reply else [])
 
 
-def set_secret(cli, flags=""):
+def set_secret(cli, flags="", expected_status=0):
     status, out, err = cli(f"secret set hello KEY -o json {flags}", piped=b"new")
     printed = json.loads(out)
-    assert (status, printed["secret"], printed["key"]) == (0, SECRET, "KEY")
+    assert (status, printed["secret"], printed["key"]) == (expected_status, SECRET, "KEY")
+    assert "is written directly: no approval gate holds the value" in err
     return {restart["name"]: restart["result"] for restart in printed["restarts"]}, err
 
 
@@ -150,18 +153,18 @@ def test_unreferenced_key_restarts_nothing(platform, cli):
 
 
 @cases(
-    (FORBIDDEN, {}, "failed", "lacks the permission…next: kn-lambda restart shop/hello"),
-    (OLD_SERVICE, {}, "failed", "too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
-    (PARKED, {}, "pending_approval", "requires approval (production)…kn-lambda approve plan-1"),
-    (RESTARTED, rollout(failure="it crashes"), "failed", "it crashes…kn-lambda logs shop/hello"),
-    (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda describe shop/hello --watch"),
+    (FORBIDDEN, {}, "failed", "error: …which stays stored: …lacks the permission"),
+    (OLD_SERVICE, {}, "failed", "error: …too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
+    (PARKED, {}, "pending_approval", "warning: …requires approval (production)…kn-lambda approve plan-1"),
+    (RESTARTED, rollout(failure="it crashes"), "failed", "error: …it crashes…kn-lambda describe shop/hello"),
+    (RESTARTED, rollout(), "not_ready", "warning: …not ready yet…kn-lambda describe shop/hello --watch"),
 )
-def test_failed_restart_only_warns(reply, state, result, advice, platform, cli):
+def test_restart_after_a_direct_write_affects_only_its_function(reply, state, result, advice, platform, cli):
     write_files(".", handlers("parser.py"))
     platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
-    results, err = set_secret(cli, "--quiet --timeout 5s")
+    results, err = set_secret(cli, "--quiet --timeout 5s", int(result == "failed"))
     assert results == {"shop/hello": result, "shop/other": "ready"}
-    assert err == containing(f"warning: shop/hello may still use the old value of KEY: …{advice}")
+    assert err == containing(advice)
     assert platform.value == b"new"
 
 

@@ -43,6 +43,8 @@ REQUESTS = {
     "GET /logs": {"params": {"correlation_id": CORRELATION_ID}},
     "GET /provenance": {"params": {"digest": "{digest}"}},
     "POST /tokens": {"json": {"name": "ci", "rights": ["read"], "tenant": "shop"}},
+    "POST /functions/{third_party_id}/{parser_id}/secrets": {"json": {"values": {"API_KEY": "other"}}},
+    "POST /tenants/{third_party_id}/secrets": {"json": {"values": {"API_KEY": "other"}}},
     "POST /api/dlq/purge": {"json": {"confirm": True}},
     "POST /console/call": {"data": {"function": "shop/{parser_id}"}},
     "POST /console/changes": {"data": {"type": DELETE, "subject": "shop/{parser_id}", "do": "send"}},
@@ -56,8 +58,8 @@ REQUESTS = {
 """The queries and bodies with which routes reach shop's objects, if the path is not enough."""
 WITHOUT_OBJECTS = {"GET /whoami"}
 """Filtered routes that show none of shop's objects even to shop."""
-NEED_MORE_STATE = re.compile(r"/trial$|/sbom$")
-"""Routes that return 404 even to shop, because it has no replay test and no scan."""
+NEED_MORE_STATE = re.compile(r"/trial$|/sbom$|/secret-changes/")
+"""Routes that return 404 even to shop, because it has no replay test, no scan and no rotation."""
 SHOP_DATA = re.compile("payroll|refunds")
 _VOLATILE = re.compile(
     r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"

@@ -5,14 +5,16 @@ An admission policy restricts those verbs to functions' Secrets. It could not re
 
 import base64
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
-from automation.errors import InvalidEvent
+from automation.errors import InvalidEvent, StackBusy
+from automation.secret_values import Data
 from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 
 _DRY_RUN: Final = {"dryRun": "All"}
+_MAX_ATTEMPTS: Final = 5
 _LABELS: Final = {"app.kubernetes.io/managed-by": "kn-lambda"}
 
 
@@ -21,20 +23,18 @@ class KubernetesSecretStorage(NamespaceClient):
 
     _ERROR_PREFIX = "cannot access the function's Secret"
 
-    def list_keys(self, name: str) -> list[str]:
-        with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
-            # An empty patch returns the Secret, and passes through the admission policy.
-            secret = self._client.patch(self._path("/api/v1", f"secrets/{name}"), {}, "merge", **_DRY_RUN)
-            return sorted(secret.get("data") or {})
-        return []
-
-    def write(self, name: str, key: str, value: bytes | None, *, dry_run: bool) -> None:
-        encoded = None if value is None else base64.b64encode(value).decode()
+    def read(self, name: str) -> Data:
         with translate_errors(self._ERROR_PREFIX):
-            try:
-                self._patch_or_create(name, key, encoded, _DRY_RUN if dry_run else {})
-            except Invalid as error:
-                raise InvalidEvent(f"the cluster rejected the Secret {name}: {error}") from error
+            return _decode(self._read_secret(name))
+
+    def update(self, name: str, edit: Callable[[Data], Data], *, dry_run: bool) -> None:
+        for _ in range(_MAX_ATTEMPTS):
+            with translate_errors(self._ERROR_PREFIX), contextlib.suppress(AlreadyExists, Conflict):
+                try:
+                    return self._update(name, edit, _DRY_RUN if dry_run else {})
+                except Invalid as error:
+                    raise InvalidEvent(f"the cluster rejected the Secret {name}: {error}") from error
+        raise StackBusy(f"other requests keep changing the Secret {name}; retry shortly")
 
     def delete(self, name: str) -> None:
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
@@ -45,24 +45,35 @@ class KubernetesSecretStorage(NamespaceClient):
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound, Forbidden):
             self._client.delete(self._path("/api/v1", f"secrets/{name}"), {})
 
-    def _patch_or_create(self, name: str, key: str, encoded: str | None, options: dict[str, str]) -> None:
-        path, change = self._path("/api/v1", "secrets"), {"data": {key: encoded}}
+    def _read_secret(self, name: str) -> dict[str, Any]:
         with contextlib.suppress(NotFound):
-            secret = self._client.patch(f"{path}/{name}", change, "merge", **options)
-            if not options and not secret.get("data"):
+            # An empty patch returns the Secret, and passes through the admission policy.
+            return self._client.patch(self._path("/api/v1", f"secrets/{name}"), {}, "merge", **_DRY_RUN)
+        return {}
+
+    def _update(self, name: str, edit: Callable[[Data], Data], options: dict[str, str]) -> None:
+        """Write what `edit` changes. Raises AlreadyExists or Conflict after a concurrent write."""
+        path, secret = self._path("/api/v1", "secrets"), self._read_secret(name)
+        old = _decode(secret)
+        new = edit(old)
+        changes: dict[str, str | None] = dict.fromkeys(old.keys() - new.keys())
+        changes |= {key: base64.b64encode(new[key]).decode() for key in new if old.get(key) != new[key]}
+        if changes and secret:
+            patch = {"metadata": {"resourceVersion": secret["metadata"]["resourceVersion"]}, "data": changes}
+            secret = self._client.patch(f"{path}/{name}", patch, "merge", **options)
+            if not options and not new:
                 self._delete_empty(f"{path}/{name}", secret["metadata"])
-            return
-        if encoded is None:
-            return
-        metadata = {"name": name, "labels": _LABELS}
-        secret = {"apiVersion": "v1", "kind": "Secret", "type": "Opaque", "metadata": metadata, **change}
-        try:
-            self._client.create(path, secret, **options)
-        except AlreadyExists:  # Another request has just created it.
-            self._client.patch(f"{path}/{name}", change, "merge", **options)
+        elif changes:
+            metadata = {"name": name, "labels": _LABELS}
+            secret = {"apiVersion": "v1", "kind": "Secret", "type": "Opaque", "metadata": metadata}
+            self._client.create(path, {**secret, "data": changes}, **options)
 
     def _delete_empty(self, path: str, metadata: Mapping[str, Any]) -> None:
         """Delete a Secret without keys, which no quota counts. An operator's own Secret stays."""
         if _LABELS.items() <= metadata.get("labels", {}).items():
             with contextlib.suppress(Conflict):  # Another request has just set a key.
                 self._client.delete(path, {"preconditions": {"resourceVersion": metadata["resourceVersion"]}})
+
+
+def _decode(secret: Mapping[str, Any]) -> Data:
+    return {key: base64.b64decode(text) for key, text in (secret.get("data") or {}).items()}

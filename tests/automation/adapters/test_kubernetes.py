@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from automation import secret_values
 from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
 from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
@@ -88,31 +89,52 @@ def test_token_storage_rejects_a_write_over_a_newer_version(cluster):
     assert storage.read()[0] == "second"
 
 
+def write_secret(storage, name, key, value, dry_run=False):
+    storage.update(name, lambda data: secret_values.write(data, {key: value}), dry_run=dry_run)
+
+
+def test_secret_storage_repeats_an_edit_after_a_concurrent_write(cluster):
+    storage, name, concurrent_keys = (
+        cluster.adapter(KubernetesSecretStorage),
+        "function-acme-hello",
+        ["A", "B"],
+    )
+
+    def count_keys(data):
+        if concurrent_keys:
+            write_secret(storage, name, concurrent_keys.pop(), b"1")
+        return {**data, "COUNT": b"%d" % len(data)}
+
+    storage.update(name, count_keys, dry_run=False)
+
+    assert storage.read(name) == {"A": b"1", "B": b"1", "COUNT": b"2"}
+
+
 def test_secret_storage_changes_one_key_at_a_time(cluster):
     storage, name = cluster.adapter(KubernetesSecretStorage), "function-acme-hello"
-    storage.write(name, "A", b"1", dry_run=True)
-    storage.write(name, "A", None, dry_run=False)
-    assert storage.list_keys(name) == []
+    write_secret(storage, name, "A", b"1", dry_run=True)
+    write_secret(storage, name, "A", None)
+    assert storage.read(name) == {}
     for key, value, dry_run in (
         ("A", b"1", False),
         ("B", b"2", False),
         ("C", b"3", True),
         ("A", None, False),
     ):
-        storage.write(name, key, value, dry_run=dry_run)
-    assert storage.list_keys(name) == ["B"]
+        write_secret(storage, name, key, value, dry_run)
+    assert storage.read(name) == {"B": b"2"}
     secret = cluster.client.get(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets/{name}")
     assert secret["data"] == {"B": "Mg=="}
-    storage.write(name, "B", None, dry_run=False)
+    write_secret(storage, name, "B", None)
     assert not list(cluster.client.pages(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets"))
 
 
 def test_secret_storage_deletes_a_secret_idempotently(cluster):
     storage, name = cluster.adapter(KubernetesSecretStorage), "function-acme-shared.secrets"
-    storage.write(name, "A", b"1", dry_run=False)
+    write_secret(storage, name, "A", b"1")
     for _ in range(2):
         storage.delete(name)
-        assert storage.list_keys(name) == []
+        assert storage.read(name) == {}
 
 
 def labels_for(parser, component="function"):

@@ -1,0 +1,134 @@
+"""The values in a function's Secret: which ones are valid, and how a change replaces them.
+
+While a change is in progress, the Secret holds its values under the keys `ROLE.CHANGE.KEY`, which no variable
+name can collide with. Each function below is therefore one atomic write of the Secret, and can be repeated.
+No value ever leaves the Secret.
+"""
+
+import hashlib
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+Data = Mapping[str, bytes]
+"""The content of a Secret."""
+
+MAX_VALUE_BYTES: Final = 127 * 1024
+"""Linux cannot start a process with a variable of over 128 KiB, including its name."""
+
+_NEXT: Final = "next"
+"""A new value that no function may read yet."""
+_PREVIOUS: Final = "previous"
+"""The last value that the functions were known to start with."""
+_DIGEST: Final = "digest"
+"""The hash of the new value. It shows whether someone else has written the key since."""
+_RESTORED: Final = "restored"
+"""The time at which the previous value was restored. It stays until the key is written again."""
+_ROLES: Final = (_NEXT, _PREVIOUS, _DIGEST, _RESTORED)
+
+
+def find_problem(value: bytes) -> str:
+    """Return why a process cannot receive a value in an environment variable, or an empty string."""
+    if len(value) > MAX_VALUE_BYTES:
+        return (
+            f"it has {len(value):,} bytes, and a variable can have at most {MAX_VALUE_BYTES:,}; split it "
+            "into several secrets"
+        )
+    if b"\0" in value:
+        return "environment variables cannot contain NUL bytes; encode the value in base64"
+    try:
+        value.decode()
+    except UnicodeDecodeError as error:
+        return f"it is not UTF-8 (byte {error.start + 1}); save it as UTF-8, or encode it in base64"
+    return ""
+
+
+def user_keys(names: Iterable[str]) -> list[str]:
+    """Return a Secret's keys without those of changes, sorted."""
+    return sorted(name for name in names if _split(name) is None)
+
+
+def restored_keys(data: Data) -> dict[str, str]:
+    """Return the keys whose last change was rolled back, each with the time of that."""
+    return {key: data[name].decode() for key, name in _find(data, _RESTORED).items()}
+
+
+def write(data: Data, values: Mapping[str, bytes | None]) -> Data:
+    """Set keys without keeping their previous values. None deletes a key."""
+    kept = _without(data, (_PREVIOUS, _RESTORED), keys=values)
+    return {name: value for name, value in {**kept, **values}.items() if value is not None}
+
+
+def stage(data: Data, change: str, values: Data) -> Data:
+    """Add the values of a change, without giving them to any function."""
+    staged = dict(data)
+    for key, value in values.items():
+        staged |= {f"{_NEXT}.{change}.{key}": value, f"{_DIGEST}.{change}.{key}": _digest(value)}
+    return staged
+
+
+def activate(data: Data, change: str) -> Data:
+    """Make the staged values current, and keep the previous ones.
+
+    If another change of a key is still in progress, its value is unproven. This change then takes over that
+    change's previous value.
+    """
+    staged, inherited = _find(data, _NEXT, change), _find(data, _PREVIOUS)
+    previous = {
+        f"{_PREVIOUS}.{change}.{key}": data[name]
+        for key in staged
+        if (name := inherited.get(key, key)) in data
+    }
+    written = write(data, {key: data[name] for key, name in staged.items()})
+    return {**_without(written, (_NEXT,), change=change), **previous}
+
+
+def restorable_keys(data: Data, change: str) -> list[str]:
+    """Return the keys that have a previous value, and still have the value of this change."""
+    digests = _find(data, _DIGEST, change)
+    return sorted(
+        key
+        for key in _find(data, _PREVIOUS, change)
+        if key in data and key in digests and data[digests[key]] == _digest(data[key])
+    )
+
+
+def restore(data: Data, change: str, time: str) -> Data:
+    """Give the restorable keys their previous values."""
+    previous, keys = _find(data, _PREVIOUS, change), restorable_keys(data, change)
+    marks = {f"{_RESTORED}.{change}.{key}": time.encode() for key in keys}
+    return {**write(data, {key: data[previous[key]] for key in keys}), **marks}
+
+
+def discard(data: Data, change: str) -> Data:
+    """Delete the values that a change has kept."""
+    return _without(data, (_NEXT, _PREVIOUS, _DIGEST), change=change)
+
+
+def _split(name: str) -> tuple[str, str, str] | None:
+    """Return the role, change and key in a name, or None if it does not belong to a change."""
+    match name.split("."):
+        case [role, change, key] if role in _ROLES and change.startswith("plan-"):
+            return role, change, key
+    return None
+
+
+def _find(data: Data, role: str, change: str = "") -> dict[str, str]:
+    """Return the names with a role by their key, for one change or for all."""
+    return {
+        parts[2]: name
+        for name in data
+        if (parts := _split(name)) and parts[0] == role and change in ("", parts[1])
+    }
+
+
+def _without(data: Data, roles: Collection[str], *, change: str = "", keys: Collection[str] = ()) -> Data:
+    """Remove the names with these roles that belong to a change, or to one of the keys."""
+    return {
+        name: value
+        for name, value in data.items()
+        if not ((parts := _split(name)) and parts[0] in roles and (parts[1] == change or parts[2] in keys))
+    }
+
+
+def _digest(value: bytes) -> bytes:
+    return hashlib.sha256(value).hexdigest().encode()
