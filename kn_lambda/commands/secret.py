@@ -215,7 +215,9 @@ def list_keys(args: Namespace, output: Output) -> None:
         shared_keys = _keys_in_use(service, owner, SecretOwner(owner.tenant)) if owner.function else set()
     output.result(keys, "\n".join(keys), keys)
     for key, time in secret.restored.items():
-        output.warn(f"the last change of {key} was rolled back {output.format_time(time)}: a restart failed")
+        output.warn(
+            f"the last change of {key} was rolled back after a failed restart ({output.format_time(time)})"
+        )
     if shared_keys:
         output.info(f"{owner.full_name} uses the shared value of {', '.join(sorted(shared_keys))}")
     elif not keys:

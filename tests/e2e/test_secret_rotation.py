@@ -86,3 +86,18 @@ async def test_functions_share_a_secret(kn, tmp_path):
     assert await values() == ["own", "unset"]
     await kn("delete left right --yes")
     await kn("secret rm left SHARED_KEY")
+
+
+@pytest.mark.long
+async def test_value_that_prevents_a_start_is_restored(kn, tmp_path):
+    handler = "import os\n\nLIMIT = int(os.environ['LIMIT'])\n\ndef handler(event):\n    return LIMIT\n"
+    write_files(tmp_path / "strict", {"handler.py": handler, "function.yaml": "spec: {secrets: [LIMIT]}"})
+    await kn("secret set strict LIMIT", keys=b"7")
+    await kn("deploy strict")
+
+    failed = await kn("secret set strict LIMIT", Exit.FAILED, keys=b"seven")
+
+    assert "the previous value of LIMIT was restored" in failed.err
+    assert (await kn("invoke strict {}")).out.strip() == "7"
+    await kn("delete strict --yes")
+    await kn("secret rm strict LIMIT")
