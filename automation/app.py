@@ -17,6 +17,7 @@ from automation.background.task_failures import SharedTaskFailures
 from automation.builds.history import BuildQueries
 from automation.builds.revision_code import CodeArchive
 from automation.calls.custom_events import CustomEventRouter, contains_events
+from automation.calls.event_sources import EventSenders
 from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations, require_deployment
 from automation.calls.job_runs import JobRuns
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
@@ -181,7 +182,8 @@ class Automation:
         )
         self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, system)
         event_ports = deps.broker, self.subscriptions, deps.triggers, deps.dead_letters
-        self.foreign_events = CustomEventRouter(self.subscribers, *event_ports, system)
+        senders = EventSenders(deps.function_list.find_by_name, system)
+        self.foreign_events = CustomEventRouter(self.subscribers, senders, *event_ports, system)
         ports = deps.functions, deps.runs, deps.broker, settings, deps.objects
         self.durable_functions = durable = DurableFunctions(
             self.state, deps.function_list.find_by_name, *ports, system
@@ -379,7 +381,7 @@ class Automation:
 
     async def _publish(self, event: CustomEvent) -> Reply:
         """Publish an event to the Broker, and reply with the subscribers in its tenant."""
-        subscribers = self.foreign_events.subscribers_of(event.attributes)
+        subscribers = await self.foreign_events.subscribers_of(event.attributes)
         if not subscribers:
             raise self.foreign_events.no_subscriber_error(event.attributes)
         tenant = tenant_of(event.attributes)

@@ -8,8 +8,8 @@ from typing import Final
 from automation.adapters import engine_factory
 from automation.adapters.s3 import S3Store
 from automation.builds.revision_code import read_code, spool_to_file
-from automation.calls.function_events import RESPONSE_TYPES
 from automation.errors import SourceNotFound
+from automation.events.event_rules import RESPONSE_TYPES
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.function_stacks.function_list import read_states

@@ -1,7 +1,7 @@
 """Delivers events and invocations between the functions of `kn-lambda dev`.
 
-It uses the control plane's subscription matching and loop protection. Events wait in memory, and each is
-delivered once.
+It uses the control plane's validation, subscription matching and loop protection. Events wait in memory,
+and each is delivered once.
 """
 
 import threading
@@ -13,19 +13,18 @@ from http import HTTPStatus
 from typing import Any, Final
 from urllib.error import URLError
 
+from automation.calls.function_events import translate_violations
 from automation.calls.subscribers import HOPS, Subscribers, Subscription, next_hop
 from automation.errors import InvalidEvent
-from automation.events.field_readers import format_value
-from automation.events.http_binding import HOLDS_EVENTS, REQUIRED
+from automation.events import event_rules
+from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.model import FunctionId
-from automation.events.parser import is_custom_type
 from kn_lambda.dev_process import Reply, build_invocation, post_event
 from kn_lambda.output import Output, sanitize
 
 TENANT: Final = "dev"
 """The tenant of all local functions."""
 _INHERITED_ATTRIBUTES: Final = (HOPS, "causationid", "correlationid", "traceparent", "tracestate")
-_DATA_FIELDS: Final = ("data", "data_base64")
 _MAX_CONCURRENT_DELIVERIES: Final = 20
 """Per function. Further events wait."""
 _RETRY_SECONDS: Final = 0.1
@@ -58,17 +57,10 @@ class Router:
 
     def publish(self, event: Mapping[str, Any], sender: str) -> list[str]:
         """Start to deliver a structured event, and return its subscribers. Raises InvalidEvent."""
-        for name in REQUIRED:
-            if not isinstance(event.get(name), str) or not event[name]:
-                raise InvalidEvent(
-                    f"{name}: {format_value(event.get(name))} is not allowed; allowed: a string"
-                )
-        if not is_custom_type(event["type"]):
-            raise InvalidEvent(
-                f"type: {format_value(event['type'])} is not allowed; allowed: custom event types"
-            )
+        with translate_violations():
+            event_rules.check_published(event)
         event = {**event, "thirdpartyid": TENANT}
-        attributes = {name: value for name, value in event.items() if name not in _DATA_FIELDS}
+        attributes = {name: value for name, value in event.items() if name not in event_rules.DATA_FIELDS}
         functions = self._subscribers.matching(attributes)
         names = [function.parser_id for function in functions]
         self._output.info(
@@ -114,7 +106,9 @@ class Router:
         reply = post_event(self.targets[name].port, event)
         if HOLDS_EVENTS in reply.attributes:
             try:
-                for returned in _returned_events(reply):
+                with translate_violations():
+                    events = list(_returned_events(reply))
+                for returned in events:
                     self.publish(returned, name)
             except InvalidEvent as error:
                 self._output.warn(f"{name} returned an invalid event: {error.message}")
@@ -126,4 +120,8 @@ def _returned_events(reply: Reply) -> Iterable[dict[str, Any]]:
     inherited = {name: attributes[name] for name in _INHERITED_ATTRIBUTES if name in attributes}
     for event in body if isinstance(body, list) else [body]:
         defaults = {"id": str(uuid.uuid4()), "source": attributes["source"], "time": attributes["time"]}
-        yield {**defaults, **{name: value for name, value in event.items() if value is not None}, **inherited}
+        explicit = {name: value for name, value in event.items() if value is not None}
+        completed = {**defaults, **explicit, **inherited}
+        event_rules.check_returned_type(completed.get("type"))
+        event_rules.check_published(completed)  # As on the platform, one invalid event stops all of them.
+        yield completed

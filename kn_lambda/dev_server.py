@@ -33,10 +33,11 @@ class DevServer(ThreadingHTTPServer):
         self.functions_url = f"{self.url}/functions/{TENANT}"
 
     def variables_for(self, name: str) -> dict[str, str]:
-        """Return the variables with which a function's runtime finds this server."""
+        """Return the variables with which a function's runtime finds this server, and names its events."""
         return {
             "THIRD_PARTY_ID": TENANT,
             "PARSER_ID": name,
+            "FUNCTION_NAME": name,
             invocation_records.VARIABLE: self.url + invocation_records.PATH,
             "KNATIVE_LAMBDA_TERMINAL": f"{self.url}/terminal",
         }

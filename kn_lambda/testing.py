@@ -1,14 +1,19 @@
 """Helps to unit-test a handler without a platform."""
 
+import json
 import logging
 import uuid
 from collections.abc import Mapping
 from typing import Any, Self
 
 from kn_lambda import handler_api
-from kn_lambda.handler_api import Context, Event
+from kn_lambda.handler_api import Context, EmitError, Event
+from kn_lambda.platform_code import import_privately
 
 __all__ = ["FakeContext"]
+
+_publishing = import_privately("runtimes.python.wrapper.publishing")
+_event_rules = import_privately("automation.events.event_rules")
 
 
 class FakeContext(Context):
@@ -43,9 +48,16 @@ class FakeContext(Context):
         return self._remaining_seconds
 
     def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
-        """Add an event to `emitted`, and return its ID."""
+        """Add an event to `emitted`, and return its ID. Raises EmitError if the event is invalid."""
+        try:
+            event_id, body = _publishing.encode_event(event_type, data, attributes, {})
+            _event_rules.check_published(json.loads(body))
+        except _publishing.EmitError as error:
+            raise EmitError(str(error)) from None
+        except _event_rules.RuleViolation as error:
+            raise EmitError(f"cannot publish {event_type}: {error}") from None
         self.emitted.append({"type": event_type, "data": data, **attributes})
-        return str(attributes.get("id") or uuid.uuid4())
+        return str(event_id)
 
     def __enter__(self) -> Self:
         handler_api.publishers.append(self.emit)

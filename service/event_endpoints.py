@@ -171,7 +171,7 @@ class EventEndpoints:
         ):
             functions: Sequence[FunctionId]
             if request.headers.get("accept") == routing_decisions.MEDIA_TYPE:
-                decision = custom_events.decide(attributes)
+                decision = await custom_events.decide(attributes)
                 functions = decision.functions
                 response = Response(decision.encode(), media_type=routing_decisions.MEDIA_TYPE)
             else:

@@ -21,7 +21,8 @@ from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
-from automation.calls.function_events import CheckedEvent, check_attributes
+from automation.calls.event_sources import EventSenders
+from automation.calls.function_events import CheckedEvent, translate_violations
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
@@ -32,6 +33,7 @@ from automation.dead_letters.model import (
     parse_dead_letter,
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events import event_rules
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED, media_type
 from automation.events.model import (
@@ -53,6 +55,7 @@ from automation.outbox.outbox import EventRejected, EventSink
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
+from components.stages import owner_of
 from kn_common.state_storage.system import REAL, System
 
 _UNREACHABLE_STATUS: Final = 424
@@ -82,6 +85,7 @@ class CustomEventRouter:
     def __init__(
         self,
         subscribers: Subscribers,
+        senders: EventSenders,
         broker: EventSink,
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
@@ -89,6 +93,7 @@ class CustomEventRouter:
         system: System = REAL,
     ) -> None:
         self._subscribers = subscribers
+        self._senders = senders
         self._broker = broker
         self._watcher = watcher
         self._triggers = triggers
@@ -105,10 +110,13 @@ class CustomEventRouter:
         self._watcher.require_loaded()
         return holds_events or self._subscribers.may_match(event_type)
 
-    def subscribers_of(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
-        """Return the subscribers of an event. Raises DependencyUnavailable."""
+    async def subscribers_of(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
+        """Return the subscribers of an event. Raises PlatformError."""
         self._watcher.require_loaded()
-        return self._subscribers.matching(attributes)
+        sender = None
+        if self._subscribers.needs_sender(attributes):
+            sender = await self._senders.find(attributes["source"], owner_of(tenant_of(attributes)))
+        return self._subscribers.matching(attributes, sender)
 
     def subscribers_in_other_tenants(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
         """Return the functions that would receive the event if it belonged to their tenant."""
@@ -162,14 +170,14 @@ class CustomEventRouter:
 
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
-        functions = self.subscribers_of(event.attributes)
+        functions = await self.subscribers_of(event.attributes)
         if functions or HOLDS_EVENTS in event.attributes:
             await self._deliveries.run(lambda: self._fan_out(event, functions, trace))
         return functions
 
-    def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
-        """Return an event's subscribers for the consumer. Raises DependencyUnavailable."""
-        functions = tuple(self.subscribers_of(attributes))
+    async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
+        """Return an event's subscribers for the consumer. Raises PlatformError."""
+        functions = tuple(await self.subscribers_of(attributes))
         # Without subscribers, each event may have to be counted as withheld. Types of the platform have
         # further rules.
         is_reusable = (
@@ -212,6 +220,7 @@ class CustomEventRouter:
     def close(self) -> None:
         """Stop accepting events."""
         self._watcher.close()
+        self._senders.close()
         self._deliveries.close()
 
     def _fan_out(self, event: DeadLetter, functions: list[FunctionId], trace: TraceContext) -> None:
@@ -325,16 +334,15 @@ def returned_events(response: DeadLetter, trace: TraceContext) -> list[Message]:
     except (ValueError, TypeError, KeyError):
         raise InvalidEvent(f"a response with {HOLDS_EVENTS} must have its events in result.body") from None
     events = body if isinstance(body, list) else [body]
-    return [_complete_event(event, index, response.attributes, trace) for index, event in enumerate(events)]
+    with translate_violations():
+        return [
+            _complete_event(event, index, response.attributes, trace) for index, event in enumerate(events)
+        ]
 
 
 def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: TraceContext) -> Message:
     event_type = event.get("type") if isinstance(event, dict) else None
-    if not event_type or not is_custom_type(event_type):
-        raise InvalidEvent(
-            f"type: {format_value(event_type)} is not allowed in a function's response; allowed: custom "
-            f"event types"
-        )
+    event_rules.check_returned_type(event_type)
     defaults = {
         "id": derive_event_id(
             response["source"], response["source"], response["id"], f"{index} {event_type}"
@@ -346,7 +354,8 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     explicit = {name: value for name, value in event.items() if value is not None}
     inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
     completed = {"specversion": "1.0", **defaults, **explicit, **inherited, **trace.attributes()}
-    return structured(check_attributes(completed.items()))
+    event_rules.check_deliverable(event_rules.check_attributes(completed.items()))
+    return structured(completed)
 
 
 # Converts events that name a durable function into invocations that start runs.

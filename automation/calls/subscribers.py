@@ -1,6 +1,7 @@
 """Indexes functions' subscriptions to custom events, and analyses the chains that they form."""
 
 import difflib
+import enum
 import functools
 import json
 import logging
@@ -8,8 +9,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
+from automation.calls.event_sources import default_source, may_name_function, plain_source, source_aliases
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import tenant_of
+from automation.events.filter_inputs import SOURCE, AliasedEvent, PartialEvent, UnknownAttribute
 from automation.events.filters import Filter
 from automation.events.model import FunctionId
 from automation.events.parser import is_custom_type
@@ -97,9 +100,15 @@ class Subscribers:
         by_type = self._by_type
         return any(name in by_type for name in _index_keys(event_type))
 
-    def matching(self, event: Attributes) -> list[FunctionId]:
-        """Return an event's subscribers, sorted."""
-        return self._match(event, self._audience_of(event))
+    def needs_sender(self, event: Attributes) -> bool:
+        """Return whether an event's subscribers may depend on the function that its source names."""
+        return may_name_function(event[SOURCE]) and any(
+            SOURCE in on.lower() for on in self.candidate_filters(event)
+        )
+
+    def matching(self, event: Attributes, sender: FunctionId | None = None) -> list[FunctionId]:
+        """Return an event's subscribers, sorted. `sender` is the function that its source names."""
+        return self._match(event, self._audience_of(event), sender)
 
     def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
         """Return the functions that would match if the event belonged to their tenant, sorted.
@@ -127,10 +136,14 @@ class Subscribers:
         tenant, is_shared = tenant_of(event), self.is_shared_source(event)
         return lambda function: function.third_party_id == tenant or (is_shared and not function.stage)
 
-    def _match(self, event: Attributes, is_eligible: Callable[[FunctionId], bool]) -> list[FunctionId]:
+    def _match(
+        self, event: Attributes, is_eligible: Callable[[FunctionId], bool], sender: FunctionId | None = None
+    ) -> list[FunctionId]:
         by_type, event_type = self._by_type, event["type"]
         if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):
             return []
+        # Another tenant, which a shared source reaches, may have its own function with the sender's name.
+        by_tenant = {sender.third_party_id: AliasedEvent(event, source_aliases(sender))} if sender else {}
         return sorted(
             {
                 function
@@ -138,7 +151,8 @@ class Subscribers:
                 for function, filters in by_type.get(name, {}).items()
                 if is_eligible(function)
                 for matches in filters
-                if matches(event) and not _is_own_response(function, event)
+                if matches(by_tenant.get(function.third_party_id, event))
+                and not _is_own_response(function, event)
             }
         )
 
@@ -204,13 +218,14 @@ def _is_own_response(function: FunctionId, event: Attributes) -> bool:
     """Return whether an event is the function's own response, which would invoke it forever."""
     if not event["type"].startswith(f"{NEWER}response."):
         return False
-    return bool(event["source"] == f"io.knative.lambda/{function.name}")
+    return bool(event["source"] == default_source(function))
 
 
 # Analyzes chains of functions that invoke each other: their routes, cycles and maximum length.
 #
-# The chains are derived from `spec.on` and `spec.answers`. Only types are compared, because the other filter
-# conditions need an actual event. Only functions of the same tenant are connected.
+# The chains are derived from `spec.on` and `spec.answers`. Filters are evaluated for the type and for the
+# publisher's default source. Other attributes need an actual event. Only functions of the same tenant are
+# connected.
 
 HOPS: Final = "hops"
 """Extension attribute with the number of chained invocations that led to this event."""
@@ -221,6 +236,24 @@ _TYPO_SIMILARITY: Final = 0.9
 _HTTP_RESPONSE_NOTICE: Final = "the response to an HTTP request is not published; publish events with `emit`"
 
 
+class _Match(enum.IntEnum):
+    """Whether a subscription matches the events of a type."""
+
+    NEVER = 0
+    SOMETIMES = 1
+    ALWAYS = 2
+
+
+class _Entry(NamedTuple):
+    """An entry of `spec.on`."""
+
+    types: tuple[str, ...]
+    """Empty if it names no type."""
+    matches: Filter
+    matches_except_type: Filter
+    """Its conditions other than `type`."""
+
+
 @dataclass(frozen=True)
 class EventTypes:
     """The event types that a function subscribes to and returns. A final `*` matches any suffix."""
@@ -228,6 +261,7 @@ class EventTypes:
     takes: tuple[str, ...] = ()
     answers: tuple[str, ...] = ()
     may_circle: bool = False
+    entries: tuple[_Entry, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -247,38 +281,70 @@ def parse_event_types(on: str, answers: str) -> EventTypes:
     """
     try:
         declared = json.loads(answers or "{}")
-        subscribed = tuple(text for entry in json.loads(on or "[]") for text in types_of(entry))
-        return EventTypes(subscribed, _as_tuple(declared.get("types", ())), bool(declared.get("mayCircle")))
+        entries = tuple(map(_parse_entry, json.loads(on or "[]")))
+        subscribed = tuple(text for entry in entries for text in entry.types)
+        published = _as_tuple(declared.get("types", ()))
+        return EventTypes(subscribed, published, bool(declared.get("mayCircle")), entries)
     except (ValueError, TypeError, KeyError, AttributeError):
         return EventTypes()
+
+
+def _parse_entry(entry: Mapping[str, Any]) -> _Entry:
+    others = {name: value for name, value in entry.items() if name != "type"}
+    return _Entry(types_of(entry), matcher(entry), matcher(others))
 
 
 def describe_routing(
     function: FunctionId, links: Mapping[FunctionId, EventTypes], *, serves_http: bool = False
 ) -> list[str]:
     """Describe which other functions subscribe to the events that a function receives and publishes."""
-    types = links[function]
-    others = _in_same_tenant(function, links)
-    downstream = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
+    answers, others = links[function].answers, _in_same_tenant(function, links)
     return [
         *describe_subscriptions(function, links),
-        *(
-            f"the published event {returned_type} triggers {_format_functions(names)}"
-            for returned_type, names in downstream.items()
-        ),
-        *([_HTTP_RESPONSE_NOTICE] if serves_http and downstream else []),
+        *(line for event_type in answers for line in _describe_publication(function, event_type, others)),
+        *([_HTTP_RESPONSE_NOTICE] if serves_http and answers else []),
     ]
 
 
+def _describe_publication(
+    sender: FunctionId, event_type: str, links: Mapping[FunctionId, EventTypes]
+) -> Iterator[str]:
+    matches = {function: _predict(types.entries, event_type, sender) for function, types in links.items()}
+    always, sometimes = _select(matches, _Match.ALWAYS), _select(matches, _Match.SOMETIMES)
+    if always or not sometimes:
+        yield f"the published event {event_type} triggers {_format_functions(always)}"
+    if sometimes:
+        yield (
+            f"the published event {event_type} may trigger {_format_functions(sometimes)}, depending on its "
+            "attributes"
+        )
+    never = _select(matches, _Match.NEVER)
+    if filtered := [function for function in never if _any_overlap((event_type,), links[function].takes)]:
+        yield (
+            f"the filter of {_format_functions(filtered)} does not match {event_type} from the source "
+            f"{plain_source(sender)}"
+        )
+
+
 def describe_subscriptions(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> list[str]:
-    """Describe which other functions get a function's events, and which of its types may be misspelled."""
+    """Describe which other functions get a function's events, and which of its filters may be wrong."""
     others = _in_same_tenant(function, links)
     published = sorted({event_type for types in others.values() for event_type in types.answers})
     lines = []
     for event_type in links[function].takes:
-        if names := _subscribers_of(event_type, others, exclude=function):
-            lines.append(f"{event_type} also triggers {_format_functions(names)}")
-        elif not _any_overlap(tuple(published), (event_type,)) and (
+        matches = {
+            other: _predict(types.entries, event_type)
+            for other, types in others.items()
+            if other != function and _any_overlap((event_type,), types.takes)
+        }
+        for match, verb in ((_Match.ALWAYS, "also triggers"), (_Match.SOMETIMES, "may also trigger")):
+            if names := _select(matches, match):
+                lines.append(f"{event_type} {verb} {_format_functions(names)}")
+        publishers = _predict_by_publisher(links[function], event_type, others)
+        if publishers and not any(publishers.values()):
+            sources = ", ".join(map(plain_source, sorted(publishers)))
+            lines.append(f"the filter for {event_type} matches no function that publishes it: {sources}")
+        elif not (matches or publishers) and (
             similar := difflib.get_close_matches(event_type, published, 1, _TYPO_SIMILARITY)
         ):
             lines.append(f"no function declares that it publishes {event_type}; did you mean {similar[0]}?")
@@ -290,15 +356,16 @@ def routes_of(
 ) -> tuple[list[EventRoute], list[EventRoute]]:
     """Return the incoming and outgoing event routes of a function."""
     types, others = links.get(function, EventTypes()), _in_same_tenant(function, links)
-    senders = {
-        event_type: sorted(
-            other for other, other_types in others.items() if _any_overlap(other_types.answers, (event_type,))
-        )
-        for event_type in types.takes
+    senders = {event_type: _predict_by_publisher(types, event_type, others) for event_type in types.takes}
+    subscribers = {
+        event_type: {other: _predict(others[other].entries, event_type, function) for other in others}
+        for event_type in types.answers
     }
-    subscribers = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
     incoming, outgoing = (
-        [EventRoute(name, tuple(functions)) for name, functions in routes.items()]
+        [
+            EventRoute(name, tuple(_select(matches, _Match.ALWAYS, _Match.SOMETIMES)))
+            for name, matches in routes.items()
+        ]
         for routes in (senders, subscribers)
     )
     return incoming, outgoing
@@ -311,8 +378,13 @@ def reject_cycle(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -
     }
     paths: list[tuple[FunctionId, ...]] = [(function,)] if function in others else []
     for path in paths:
+        sender, answers = path[-1], links[path[-1]].answers
+        # A subscription without a type closes no cycle, so that deployments with one stay valid.
         downstream = [
-            other for other, types in others.items() if _any_overlap(links[path[-1]].answers, types.takes)
+            other
+            for other, types in others.items()
+            if _any_overlap(answers, types.takes)
+            and any(_predict(types.entries, event_type, sender) for event_type in answers)
         ]
         if function in downstream:
             steps = " → ".join(map(str, (*path, function)))
@@ -355,14 +427,39 @@ def _in_same_tenant(
     }
 
 
-def _subscribers_of(
-    event_type: str, types_by_function: Mapping[FunctionId, EventTypes], exclude: FunctionId | None = None
-) -> list[FunctionId]:
-    return sorted(
-        function
-        for function, types in types_by_function.items()
-        if function != exclude and _any_overlap((event_type,), types.takes)
-    )
+def _predict(entries: Iterable[_Entry], event_type: str, sender: FunctionId | None = None) -> _Match:
+    """Return whether a subscription matches the events of a type, with the default source of `sender`."""
+    result, is_pattern = _Match.NEVER, event_type.endswith(_WILDCARD)
+    for entry in entries:
+        if not _any_overlap((event_type,), entry.types or (_WILDCARD,)):
+            continue
+        known = {} if is_pattern else {"type": event_type}
+        event = (
+            PartialEvent({**known, SOURCE: default_source(sender)}, source_aliases(sender))
+            if sender
+            else PartialEvent(known)
+        )
+        try:
+            if entry.matches_except_type(event) if is_pattern else entry.matches(event):
+                return _Match.ALWAYS
+        except UnknownAttribute:
+            result = _Match.SOMETIMES
+    return result
+
+
+def _predict_by_publisher(
+    subscriber: EventTypes, subscribed_type: str, links: Mapping[FunctionId, EventTypes]
+) -> dict[FunctionId, _Match]:
+    """Return whether a subscriber receives a type from each function that declares it."""
+    return {
+        sender: max(_predict(subscriber.entries, event_type, sender) for event_type in declared)
+        for sender, types in links.items()
+        if (declared := [name for name in types.answers if _overlap(name, subscribed_type)])
+    }
+
+
+def _select(matches: Mapping[FunctionId, _Match], *wanted: _Match) -> list[FunctionId]:
+    return sorted(function for function, match in matches.items() if match in wanted)
 
 
 def _any_overlap(patterns: Iterable[str], others: Iterable[str]) -> bool:

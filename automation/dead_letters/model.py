@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
+from automation.events.event_rules import MAX_ATTRIBUTES_BYTES
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 
@@ -137,13 +138,6 @@ def _find_cause(response: bytes) -> str:
 # The body is stored unchanged, because a dead letter is often an event that cannot be parsed. Attributes are
 # stored as headers with the prefix `ce-`. This is the CloudEvents binding of eventing-rabbitmq, so that a
 # RabbitmqSource can publish the event again as it was.
-
-
-MAX_ATTRIBUTES_BYTES: Final = 64 * 1024
-"""Maximum total size of the attributes.
-
-RabbitMQ requires all headers to fit in one frame, which is 128 KiB by default.
-"""
 
 
 WAITING_KEY: Final = "dlq"

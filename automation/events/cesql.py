@@ -9,6 +9,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
+from automation.events.filter_inputs import SOURCE, UnknownAttribute, match_any_alias
+
 Value = bool | int | str
 Attributes = Mapping[str, Any]
 Expression = Callable[[Attributes], Value]
@@ -103,6 +105,8 @@ class _Parser:
         self._tokens = _tokenize(text)
         self._next = 0
         self._depth = 0
+        self._uncompared_sources = 0
+        """Number of references to `source` that are not part of a complete comparison yet."""
 
     @property
     def current(self) -> _Token:
@@ -116,13 +120,14 @@ class _Parser:
         self._depth += 1
         if self._depth > _MAX_DEPTH:
             raise InvalidExpression("the expression is nested too deeply")
+        sources_before = self._uncompared_sources
         left = self._parse_prefix()
         while (
             self.current.kind == "sign"
             and (precedence := _PRECEDENCE.get(self.current.text, 0))
             and precedence >= min_precedence
         ):
-            left = self._parse_infix(left, self._consume().text, precedence)
+            left = self._parse_infix(left, self._consume().text, precedence, sources_before)
         self._depth -= 1
         return left
 
@@ -172,6 +177,7 @@ class _Parser:
             self._consume()
             return lambda _: name.upper() == "TRUE"
         attribute = self._parse_attribute()
+        self._uncompared_sources += attribute == SOURCE
 
         def value(event: Attributes) -> Value:
             raw = event.get(attribute)
@@ -209,10 +215,21 @@ class _Parser:
         self._consume(")")
         return items
 
-    def _parse_infix(self, left: Expression, operator_name: str, precedence: int) -> Expression:
-        if operator_name == "NOT":
-            test = self._parse_infix(left, self._consume("LIKE", "IN").text, precedence)
+    def _parse_infix(
+        self, left: Expression, operator_name: str, precedence: int, sources_before: int
+    ) -> Expression:
+        """Parse the rest of an operation. A test for equality also matches the aliases of the source."""
+        if operator_name in ("NOT", "!=", "<>"):
+            positive = self._consume("LIKE", "IN").text if operator_name == "NOT" else "="
+            test = self._parse_infix(left, positive, precedence, sources_before)
             return _apply(lambda value: not value, (bool,), False, test)
+        operation = self._parse_operation(left, operator_name, precedence)
+        if operator_name in ("=", "LIKE", "IN") and self._uncompared_sources > sources_before:
+            self._uncompared_sources = sources_before
+            return match_any_alias(operation)
+        return operation
+
+    def _parse_operation(self, left: Expression, operator_name: str, precedence: int) -> Expression:
         if operator_name == "LIKE":
             if self.current.kind != "text":
                 raise self.syntax_error("a quoted string")
@@ -286,7 +303,13 @@ def _check_int32(number: int) -> int:
 def _logic(operator_name: str, left: Expression, right: Expression) -> Expression:
     def evaluate(event: Attributes) -> Value:
         try:
-            first = cast(left(event), bool)
+            try:
+                first = cast(left(event), bool)
+            except UnknownAttribute:
+                # For OR, the unknown operand could still fail, which would make the result false.
+                if operator_name == "AND" and cast(right(event), bool) is False:
+                    return False
+                raise
             if (operator_name, first) in (("AND", False), ("OR", True)):
                 return first
             second = cast(right(event), bool)
@@ -299,8 +322,6 @@ def _logic(operator_name: str, left: Expression, right: Expression) -> Expressio
 
 _COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "=": lambda x, y: x == y,
-    "!=": lambda x, y: x != y,
-    "<>": lambda x, y: x != y,
     "<": lambda x, y: x < y,
     "<=": lambda x, y: x <= y,
     ">": lambda x, y: x > y,
@@ -309,7 +330,7 @@ _COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 
 
 def _comparison(operator_name: str, left: Expression, right: Expression) -> Expression:
-    compare, is_equality = _COMPARISONS[operator_name], operator_name in ("=", "!=", "<>")
+    compare, is_equality = _COMPARISONS[operator_name], operator_name == "="
 
     def evaluate(event: Attributes) -> Value:
         try:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from automation.events.cesql import Attributes, InvalidExpression, compile_expression, evaluates_true
+from automation.events.filter_inputs import SOURCE, UnknownAttribute, match_any_alias
 
 Filter = Callable[[Attributes], bool]
 
@@ -37,10 +38,9 @@ def parse_filter(spec: Any) -> Filter:
         if not isinstance(inner, list) or not inner:
             raise InvalidFilter(f"{name} must be a list of filters")
         filters = [parse_filter(item) for item in inner]
-        return all_of(filters) if name == "all" else lambda event: any(part(event) for part in filters)
+        return all_of(filters) if name == "all" else _negate(all_of(list(map(_negate, filters))))
     if name == "not":
-        part = parse_filter(inner)
-        return lambda event: not part(event)
+        return _negate(parse_filter(inner))
     if name in _SQL:
         return _sql_filter(name, inner)
     raise InvalidFilter(f"unknown filter {str(name)[:40]}; allowed: {', '.join(DIALECTS)}")
@@ -62,7 +62,14 @@ def _string_filter(name: str, values: Any) -> Filter:
 
 
 def _attribute_filter(attribute: str, compare: Callable[[str, str], bool], value: str) -> Filter:
-    return lambda event: attribute in event and compare(_to_string(event[attribute]), value)
+    def matches(event: Attributes) -> bool:
+        return attribute in event and compare(_to_string(event[attribute]), value)
+
+    return match_any_alias(matches) if attribute == SOURCE else matches
+
+
+def _negate(event_filter: Filter) -> Filter:
+    return lambda event: not event_filter(event)
 
 
 def _sql_filter(name: str, text: Any) -> Filter:
@@ -80,9 +87,15 @@ def all_of(filters: list[Filter]) -> Filter:
         return filters[0]
 
     def matches(event: Attributes) -> bool:
-        for event_filter in filters:  # noqa: SIM110 - `all` takes several times as long, for each filter and event
-            if not event_filter(event):
-                return False
+        unknown = None
+        for event_filter in filters:
+            try:
+                if not event_filter(event):
+                    return False
+            except UnknownAttribute as error:  # A later filter may still decide the result.
+                unknown = error
+        if unknown:
+            raise unknown
         return True
 
     return matches

@@ -16,6 +16,7 @@ from automation.events.field_readers import (
     matching,
     reject_unknown_fields,
 )
+from automation.events.filter_inputs import SOURCE, match_any_alias
 from automation.events.filters import Filter, InvalidFilter, all_of, parse_filter
 from components.manifests.function import START_EVENT
 
@@ -139,7 +140,7 @@ def _one_of(name: str, patterns: tuple[str, ...]) -> Filter:
         value = event.get(name)
         return value is not None and (value in exact or value.startswith(prefixes))
 
-    return matches
+    return match_any_alias(matches) if name == SOURCE else matches
 
 
 # Parses `spec.on`: the events that a function subscribes to.

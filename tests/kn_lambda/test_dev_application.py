@@ -167,6 +167,24 @@ def test_concurrent_commands_get_own_ports_and_keep_them_over_a_restart(tmp_path
         assert post(urls[0])[1] == "changed"
 
 
+def test_source_has_the_name_of_the_function_and_returned_events_are_validated(start):
+    dev = start(
+        {
+            "a/function.yaml": "metadata: {name: orders}\nspec: {}",
+            "a/parser.py": "def handler(more):\n    return {'specversion': '1.0', 'type': 'paid', **more}",
+            "b/function.yaml": "spec: {on: [{type: paid, source: io.knative.lambda/orders}]}",
+            **handlers("b/parser.py"),
+        }
+    )
+    url = dev.expect(r"--server (\S+)") + "/functions/dev/orders"
+
+    post(url, b'{"subject": "17"}')
+    post(url, b'{"order_id": "17"}')
+
+    dev.expect('orders returned an invalid event: "order_id" is not a valid attribute name')
+    assert dev.text.count("paid from orders triggers b") == 1
+
+
 def test_stops_loops_and_rejects_invalid_requests(start):
     echo = "def handler(event, context):\n    context.emit('ping')"
     dev = start(
@@ -185,7 +203,8 @@ def test_stops_loops_and_rejects_invalid_requests(start):
     assert publish(type="ping", hops="97")[0] == 202
     dev.expect("follows a chain of 100 invocations")
     assert dev.text.count("ping from a triggers a") == 3
-    assert publish(type="io.knative.lambda.command.service.delete") == (400, containing("custom event types"))
+    assert publish(type="io.knative.lambda.command.service.delete") == (400, containing("only custom events"))
+    assert publish(type="ping", order_id="17") == (400, containing("not a valid attribute name"))
     assert publish("text/plain", type="ping") == (400, containing("unsupported content type"))
     assert post(f"{server}/functions/dev/c") == (404, containing("c is not running, only a, b"))
     dev.expect(r"function.yaml:1: spec.timeout: unknown field; did you mean timeoutSeconds\?")

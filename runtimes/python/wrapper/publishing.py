@@ -50,6 +50,19 @@ def emit(
 
     `context` is None in a project's own server and outside of invocations.
     """
+    event_id, body = encode_event(event_type, data, attributes, inherited)
+    if not os.environ.get("KNATIVE_LAMBDA_TRIAL") and not (context and context.is_replay_check):
+        remaining = context.remaining_seconds() if context else 0
+        seconds = min(TIMEOUT_SECONDS, remaining or TIMEOUT_SECONDS)
+        # Without the current invocation, the request is not recorded as one of the handler's.
+        contextvars.Context().run(_deliver, event_type, body, time.monotonic() + seconds)
+    return event_id
+
+
+def encode_event(
+    event_type: str, data: Any, attributes: Mapping[str, Any], inherited: Mapping[str, str]
+) -> tuple[str, bytes]:
+    """Return an event's ID and its structured form. `FakeContext` uses it too. Raises EmitError."""
     if not isinstance(event_type, str) or not event_type:
         raise EmitError(f"the event type is {event_type!r}; it must be a string such as 'order.paid'")
     defaults = {
@@ -66,13 +79,7 @@ def emit(
         "specversion": "1.0",
         "type": event_type,
     }
-    body = _encode(event)
-    if not os.environ.get("KNATIVE_LAMBDA_TRIAL") and not (context and context.is_replay_check):
-        remaining = context.remaining_seconds() if context else 0
-        seconds = min(TIMEOUT_SECONDS, remaining or TIMEOUT_SECONDS)
-        # Without the current invocation, the request is not recorded as one of the handler's.
-        contextvars.Context().run(_deliver, event_type, body, time.monotonic() + seconds)
-    return str(event["id"])
+    return str(event["id"]), _encode(event)
 
 
 def _data_fields(data: Any) -> dict[str, Any]:

@@ -6,11 +6,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.calls.custom_events import returned_events
-from automation.calls.function_events import RESPONSE_TYPES, check_event
+from automation.calls.function_events import check_event
 from automation.calls.start_events import TraceContext
 from automation.calls.subscribers import Subscribers, Subscription
 from automation.dead_letters.model import parse_dead_letter
 from automation.errors import EventNotAllowed, InvalidEvent
+from automation.events.event_rules import RESPONSE_TYPES
 from automation.events.field_readers import tenant_of
 from automation.events.http_binding import BATCH, STRUCTURED
 from automation.events.model import FunctionId

@@ -35,6 +35,11 @@ def subscribers(on, *shared):
     return index
 
 
+def declared(takes, answers=(), may_circle=False):
+    on = json.dumps([{"type": event_type} for event_type in takes])
+    return parse_event_types(on, json.dumps({"types": answers, "mayCircle": may_circle}))
+
+
 def event(**attributes):
     return {"id": "1", "source": "shop", "thirdpartyid": "acme", **PAID, **attributes}
 
@@ -156,27 +161,27 @@ def test_plan_lists_related_subscribers():
 
 def test_finds_upstream_and_downstream_functions():
     links = {
-        A: EventTypes((), ("order.paid",)),
-        B: EventTypes(("order.*", "refund"), ("invoice.made", "audit")),
+        A: declared((), ("order.paid",)),
+        B: declared(("order.*", "refund"), ("invoice.made", "audit")),
     }
-    links |= {C: EventTypes(("invoice.made",)), OTHERS: EventTypes(("invoice.made",), ("refund",))}
+    links |= {C: declared(("invoice.made",)), OTHERS: declared(("invoice.made",), ("refund",))}
     before, after = chains.routes_of(B, links)
     assert before == [EventRoute("order.*", (A,)), EventRoute("refund", ())]
     assert after == [EventRoute("invoice.made", (C,)), EventRoute("audit", ())]
     assert chains.routes_of(FunctionId("acme", "quiet"), links) == ([], [])
 
 
-CHAIN = {B: EventTypes(("b",), ("c",)), C: EventTypes(("c",), ("a.x",))}
+CHAIN = {B: declared(("b",), ("c",)), C: declared(("c",), ("a.x",))}
 
 
 @cases(
-    (CHAIN | {A: EventTypes(("a",), ("b",))}, ""),
-    (CHAIN | {A: EventTypes(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
-    (CHAIN | {A: EventTypes(("a*",), ("b",)), C: EventTypes(("c",), ("a.x",), may_circle=True)}, ""),
-    ({A: EventTypes(("retry",), ("retry",))}, "acme/a → acme/a"),
-    ({A: EventTypes(("retry",), ("retry",), may_circle=True)}, ""),
+    (CHAIN | {A: declared(("a",), ("b",))}, ""),
+    (CHAIN | {A: declared(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
+    (CHAIN | {A: declared(("a*",), ("b",)), C: declared(("c",), ("a.x",), may_circle=True)}, ""),
+    ({A: declared(("retry",), ("retry",))}, "acme/a → acme/a"),
+    ({A: declared(("retry",), ("retry",), may_circle=True)}, ""),
     (
-        {A: EventTypes(("a",), ("b",)), B: EventTypes(("b",), ("b",))},
+        {A: declared(("a",), ("b",)), B: declared(("b",), ("b",))},
         "",
     ),  # leads into a cycle of other functions
 )
@@ -187,8 +192,8 @@ def test_rejects_cycle_unless_allowed(links, circle):
 
 def test_cycle_check_compares_each_function_once(monkeypatch):
     monkeypatch.setattr(chains, "_any_overlap", compare := Mock(wraps=chains._any_overlap))
-    many = {FunctionId("acme", f"f{number}"): EventTypes(("y",), ("z",)) for number in range(50)}
-    chains.reject_cycle(A, {**many, A: EventTypes(("w",), ("x",))})
+    many = {FunctionId("acme", f"f{number}"): declared(("y",), ("z",)) for number in range(50)}
+    chains.reject_cycle(A, {**many, A: declared(("w",), ("x",))})
     assert compare.call_count == 51
 
 

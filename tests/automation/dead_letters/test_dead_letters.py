@@ -14,9 +14,10 @@ from aio_pika.exceptions import ConnectionClosed, DeliveryError
 from automation.dead_letters import model, rabbitmq, views
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings, extract_rejected_event
 from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
-from automation.dead_letters.model import MAX_ATTRIBUTES_BYTES, Visit, parse_dead_letter
+from automation.dead_letters.model import Visit, parse_dead_letter
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
+from automation.events.event_rules import MAX_ATTRIBUTES_BYTES
 from automation.events.http_binding import STRUCTURED
 from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
