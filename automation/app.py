@@ -255,8 +255,8 @@ class Automation:
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
         try:
-            event, notes = self.stages.admit(event)
-            return event_processor.process_event(event, superseded, self.deps).with_notes(notes)
+            with self.stages.admit(event) as (admitted, notes):
+                return event_processor.process_event(admitted, superseded, self.deps).with_notes(notes)
         finally:
             self._invocation_states.invalidate(event.function)
 

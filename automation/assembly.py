@@ -241,6 +241,7 @@ def create_image_cleanup(deps: Dependencies) -> ImageCleanup:
         built_images=deps.built_images,
         plans=deps.plans,
         workloads=deps.workloads,
+        stage_expiries=deps.stage_expiries,
         clock=deps.clock,
     )
 

@@ -56,6 +56,7 @@ from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
 from automation.secret_changes import SecretChangeStore
 from automation.settings import AutomationSettings
+from automation.stage_expiries import Expiries
 from automation.stored_tokens import TokenStorage
 from kn_common.state_storage.system import REAL, System
 
@@ -173,7 +174,8 @@ class Dependencies:
         self.addresses = PublicAddresses(self.services, system)
         self._cursors: list[TaskCursor] = []
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
-        self.quotas = TenantQuotas(settings, reserved, system)
+        self.stage_expiries = Expiries(objects, system)
+        self.quotas = TenantQuotas(settings, reserved, self.stage_expiries, self.function_list, system)
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),
             ProvenanceRecorder(self.archive, self.build_logs, settings, system),

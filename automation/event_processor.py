@@ -135,7 +135,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         decision, approved = state_machine.decide(before, request, now), ""
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
-        usage = cleanup.enter_context(_reserve_quota(before, decision.state, deps, dry_run=meta.dry_run))
+        usage = cleanup.enter_context(_reserve_quota(before, decision.state, event, deps))
 
         # Create a plan for a dry run or an approval gate.
         skips_gates = isinstance(event, ServiceDelete | FunctionRestart) and event.skips_gates
@@ -246,7 +246,7 @@ class _Change:
 
 
 def _reserve_quota(
-    before: FunctionState, after: FunctionState, deps: Dependencies, *, dry_run: bool
+    before: FunctionState, after: FunctionState, event: FunctionEvent, deps: Dependencies
 ) -> contextlib.AbstractContextManager[Mapping[Quota, Usage]]:
     """Reserve the quota that the function's next state needs. See `TenantQuotas.reserve`."""
 
@@ -258,7 +258,10 @@ def _reserve_quota(
         }
 
     used, requested = quota_usage.usage_of(before), quota_usage.usage_of(after)
-    return deps.quotas.reserve(before.function, used, requested, read_usage, dry_run=dry_run)
+    has_ttl = isinstance(event, FunctionDeploy) and event.ttl_seconds is not None
+    return deps.quotas.reserve(
+        before.function, used, requested, read_usage, dry_run=event.meta.dry_run, has_ttl=has_ttl
+    )
 
 
 def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
@@ -301,7 +304,9 @@ def _enrich_request(
     if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, parked=None)
     queue = (
-        deps.build_queue.read_for_new_build(event.function.owner) if isinstance(event, BuildRequest) else None
+        deps.build_queue.read_for_new_build(event.function.third_party_id)
+        if isinstance(event, BuildRequest)
+        else None
     )
     durable = isinstance(event, FunctionDeploy) and event.configuration.durable
     may_evict_revision = len(state.previous) >= revisions.HISTORY_LIMIT and state.may_have_runs

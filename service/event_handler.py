@@ -12,12 +12,13 @@ from automation import large_payloads
 from automation.app import Automation
 from automation.calls.messages import response_json
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import header_attributes
+from automation.events.field_readers import header_attributes, tenant_of
 from automation.events.model import (
     Batch,
     BuildComplete,
     BuildFailed,
     BuildRequest,
+    CustomEvent,
     Event,
     FunctionEvent,
     Reply,
@@ -29,6 +30,7 @@ from automation.functions import replies
 from automation.functions.approval_policy import PARKED
 from automation.functions.replies import ACCEPTED
 from automation.ports import NULL_TRACER, Span, Tracer
+from components import stages
 from service.authorization import authorize_event
 from service.cloudevents import (
     IncomingEvent,
@@ -122,7 +124,8 @@ class CloudEventHandler:
             batch = await large_payloads.run(len(body), read_batch, pairs, body, context)
             if context.tenant:
                 # A sender retries the whole batch, so accepting a part of it would process that part twice.
-                self._quota.charge(context.tenant, len(batch))
+                events = (item.event if isinstance(item, IncomingEvent) else item for item in batch)
+                self._quota.charge(_charged_tenant(context.tenant, events), len(batch))
             return await self._handle_batch(batch, context)
         try:
             incoming = await large_payloads.run(len(body), read, pairs, body, context)
@@ -195,7 +198,8 @@ class CloudEventHandler:
             event = restrict_event(event, context.tenant, self._automation)
         context.describe(event)
         if context.tenant and not meta.batch:
-            self._quota.charge(context.tenant, is_command=isinstance(event, FunctionEvent))
+            tenant_id = _charged_tenant(context.tenant, [event])
+            self._quota.charge(tenant_id, is_command=isinstance(event, FunctionEvent))
         # Dry runs are not deduplicated, because a repeated dry run does all its work again.
         dedup_key = None if meta.dry_run else (event.function, meta.source, meta.id)
         try:
@@ -331,3 +335,18 @@ def _batch_status(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
     if worst.retry_after is not None:
         headers["retry-after"] = str(math.ceil(worst.retry_after))
     return worst.status, headers
+
+
+def _charged_tenant(scope: str, events: Iterable[Event | InvalidEvent]) -> str:
+    """Return the tenant ID that pays for a credential's events: a stage if all of them are for stages."""
+    tenant_id = scope
+    for event in events:
+        if isinstance(event, CustomEvent):
+            tenant_id = tenant_of(event.attributes)
+        elif not isinstance(event, InvalidEvent) and event.function:
+            tenant_id = event.function.third_party_id
+        else:
+            return scope
+        if not (stages.stage_of(tenant_id) and stages.includes(scope, tenant_id)):
+            return scope
+    return tenant_id

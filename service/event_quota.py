@@ -1,7 +1,8 @@
 """The quota `eventsPerSecond`, for events from a tenant's credentials and from its functions.
 
 Each replica counts only the events that it receives. Duplicates count again, because a sender chooses its
-event IDs.
+event IDs. An event of a stage must fit next to all events of its tenant, but one of production only next
+to production's.
 """
 
 from collections import OrderedDict
@@ -33,11 +34,29 @@ class EventQuotaExceeded(RateLimited):
 
 
 @dataclass
+class _Allowance:
+    """How much of a rate a tenant has used."""
+
+    production: Bucket = field(default_factory=Bucket)
+    total: Bucket = field(default_factory=Bucket)
+
+    def take(self, rate: Rate, now: float, count: int, *, is_production: bool) -> float:
+        """Add events and return 0. If they do not fit, return the seconds to wait instead."""
+        wait = self.total.wait(rate, now, min(count, rate.burst))
+        if is_production:
+            wait = self.production.wait(rate, now, min(count, rate.burst))
+        if not wait:
+            self.total.level += count
+            self.production.level += count if is_production else 0
+        return wait
+
+
+@dataclass
 class _Account:
     """One tenant's recent events."""
 
-    events: Bucket = field(default_factory=Bucket)
-    commands: Bucket = field(default_factory=Bucket)
+    events: _Allowance = field(default_factory=_Allowance)
+    commands: _Allowance = field(default_factory=_Allowance)
     counts: dict[int, int] = field(default_factory=dict)
     """Number of accepted events, by second."""
 
@@ -50,20 +69,19 @@ class EventQuota:
         self._clock = clock
         self._accounts = OrderedDict[str, _Account]()
 
-    def charge(self, tenant: str, count: int = 1, *, is_command: bool = False) -> None:
+    def charge(self, tenant_id: str, count: int = 1, *, is_command: bool = False) -> None:
         """Charge all events of a request to a tenant, or raise EventQuotaExceeded and charge none.
 
         More events than the quota are accepted together if it is unused, and later requests wait longer.
         Commands have a separate allowance, so that a tenant can delete a function that uses up the quota.
         """
-        tenant = stages.owner_of(tenant)
+        tenant, stage = stages.split_tenant(tenant_id)
         account, now = touch(self._accounts, tenant, _Account()), self._clock()
         if limit := self._quotas().limit(tenant, Quota.EVENTS_PER_SECOND):
-            bucket, rate = account.commands if is_command else account.events, Rate(limit, limit)
-            if wait := bucket.wait(rate, now, min(count, limit)):
+            allowance, rate = account.commands if is_command else account.events, Rate(limit, limit)
+            if wait := allowance.take(rate, now, count, is_production=not stage):
                 self._quotas().count_rejection(Quota.EVENTS_PER_SECOND)
                 raise EventQuotaExceeded(tenant, rate, wait)
-            bucket.level += count
         if int(now) not in account.counts:
             account.counts = {**_recent(account.counts, now), int(now): 0}
         account.counts[int(now)] += count

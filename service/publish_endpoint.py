@@ -43,7 +43,7 @@ class PublishEndpoint:
         cost = parsing_cost(headers, body)
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
-        self._service.event_quota.charge(function.owner)
+        self._service.event_quota.charge(function.third_party_id)
         await automation.foreign_events.publish_checked(event, function.owner)
         request.scope["minor"] = True
         return Response(status_code=202, headers=self._service.health.connection_headers)

@@ -23,6 +23,7 @@ from automation.functions import serialization
 from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import ShouldStop
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
+from automation.stage_expiries import Expiries
 
 _UNUSED_KEY: Final = "builds/unused-images.json"
 """Maps each unused digest to the time of the first pass that found it unused."""
@@ -54,6 +55,7 @@ class ImageCleanup:
         built_images: BuiltImages,
         plans: PendingPlanIndex,
         workloads: Workloads,
+        stage_expiries: Expiries,
         clock: Callable[[], datetime.datetime],
     ) -> None:
         self._grace_period = grace_period
@@ -64,6 +66,7 @@ class ImageCleanup:
         self._built_images = built_images
         self._plans = plans
         self._workloads = workloads
+        self._stage_expiries = stage_expiries
         self._clock = clock
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
@@ -93,6 +96,8 @@ class ImageCleanup:
 
     def _read_users(self) -> Iterator[tuple[str, Set[str]]]:
         """Yield each text that can keep an image, with the images that it proves to be the platform's."""
+        now, expiries = self._clock(), self._stage_expiries.read_all()
+        ended_stages = {tenant_id for tenant_id, expiry in expiries.items() if expiry.at <= now}
         for stack in self._stacks.list_stacks():
             snapshot = self._stacks.outputs(stack.name)
             try:
@@ -101,13 +106,14 @@ class ImageCleanup:
                 raise DependencyUnavailable(
                     f"no images are deleted while the record of stack {stack.name} is unreadable"
                 ) from error
-            if state is None:
+            # A deleted function keeps its image for a rollback, which an ended stage rejects.
+            if state is None or (state.is_gone and state.function.third_party_id in ended_stages):
                 continue
             # The replies to earlier events name images that the function no longer needs.
             record = {**json.loads(snapshot.outputs[serialization.RECORD]), "handled": None}
             pending = self._plans.read_event(state.parked.plan_id) if state.parked else None
             yield json.dumps(record) + (pending or b"").decode(), self._own_images.find_in(state)
-        yield " ".join(self._built_images.list_reusable(self._clock())), frozenset()
+        yield " ".join(self._built_images.list_reusable(now)), frozenset()
         for workload in self._workloads.list_all():
             yield json.dumps(workload), frozenset()
 

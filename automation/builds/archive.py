@@ -334,6 +334,11 @@ class BuiltImages:
         images = (_parse_built_image(body, "") for body in bodies)
         return [built.image for built in images if now - built.began_at < MAX_REUSE_AGE]
 
+    def forget(self, third_party_id: str) -> None:
+        """Stop offering a tenant's images for reuse. Raises DependencyUnavailable."""
+        for key in list(self._objects.keys(f"{_IMAGES_FOLDER}/{third_party_id}/")):
+            self._objects.delete(key)
+
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
 

@@ -222,10 +222,10 @@ class BuildSlots:
 
     def _reserve(self, function: FunctionId, job_name: str, small: bool) -> BuildQueue | None:
         for _ in range(_MAX_ATTEMPTS):
-            snapshot, now = self._queue.snapshot(function.owner), self._clock()
-            if not snapshot.queue.has_capacity(function.owner, small=small):
+            snapshot, now = self._queue.snapshot(function.third_party_id), self._clock()
+            if not snapshot.queue.has_capacity(function.third_party_id, small=small):
                 break
-            reservation = Reservation(job_name, function.owner, now)
+            reservation = Reservation(job_name, function.third_party_id, now)
             active = self._queue.active_reservations(snapshot.admissions.reserved)
             admissions = replace(snapshot.admissions, reserved=(*active, reservation))
             if version := self._observer.record_admissions(admissions):

@@ -175,7 +175,7 @@ class JobRuns:
         new_run_id = run_id(event.function, event.meta.source, event.meta.id)
         if existing := self._store.find(new_run_id):
             return _reply(new_run_id, f"duplicate event; its run is {existing.state}", existing.state)
-        if rejection := self.queue().rejection_reason(event.function.owner):
+        if rejection := self.queue().rejection_reason(event.function.third_party_id):
             raise Saturated(rejection)
         limits = self._validated_limits(event, state.jobs)
         if event.meta.dry_run:

@@ -4,6 +4,9 @@ The tenant with the fewest running builds goes next, so that one tenant's 500 bu
 Ties go to the build that has waited longest. A priority adds to or subtracts from the waiting time, so a
 low-priority build eventually starts too.
 
+Stages never hold up their tenant's production. Its builds count only each other against the tenant's limit,
+and they overtake those of stages.
+
 A burst may exceed the limit of queued builds for 5 seconds. `GET /functions/…` shows a build's position under
 `build.queue`.
 """
@@ -17,6 +20,7 @@ from typing import Final
 
 from automation.events.model import FunctionId, Priority
 from automation.settings import BuildLimits
+from components import stages
 
 _HEAD_START: Final[Mapping[str, datetime.timedelta]] = {
     Priority.LOW: datetime.timedelta(minutes=-15),
@@ -25,6 +29,8 @@ _HEAD_START: Final[Mapping[str, datetime.timedelta]] = {
     Priority.URGENT: datetime.timedelta(hours=1),
 }
 """Waiting time that a priority adds."""
+_STAGE_DELAY: Final = datetime.timedelta(hours=1)
+"""How much longer the build of a stage must have waited than one of production, to start first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,7 +48,8 @@ class BuildJob:
     @property
     def rank(self) -> tuple[datetime.datetime, str]:
         """Sort key among tenants with the same number of running builds. The smallest goes first."""
-        return self.since - _HEAD_START.get(self.priority, datetime.timedelta(0)), self.name
+        since = self.since + _STAGE_DELAY if self.function.stage else self.since
+        return since - _HEAD_START.get(self.priority, datetime.timedelta(0)), self.name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,15 +82,15 @@ class BuildQueue:
         A small build only replaces an image's code, and takes a second or two and few resources. It bypasses
         queued builds, and its limits are doubled.
         """
-        tenant_limit = self.limits.running_of(third_party_id)
+        tenant_limit = self.limits.running_of(stages.owner_of(third_party_id))
         if small:
-            tenant_count, total = self.running[third_party_id], self.running.total()
-            return _is_below_limit(total, 2 * self.limits.running) and _is_below_limit(
-                tenant_count, 2 * tenant_limit
+            running = [job for job in self.jobs if not job.waits]
+            return _is_below_limit(len(running), 2 * self.limits.running) and _is_below_limit(
+                _count_competing(running, third_party_id), 2 * tenant_limit
             )
-        ahead = self.running[third_party_id] + self.waiting[third_party_id]
-        total = self.running.total() + self.waiting.total()
-        return _is_below_limit(total, self.limits.running) and _is_below_limit(ahead, tenant_limit)
+        return _is_below_limit(len(self.jobs), self.limits.running) and _is_below_limit(
+            _count_competing(self.jobs, third_party_id), tenant_limit
+        )
 
     def position(self, job_name: str) -> Mapping[str, int] | None:
         """Return a queued build's 1-based position and the queue's counts, or None if it is not queued."""
@@ -99,14 +106,22 @@ class BuildQueue:
 
     def rejection_reason(self, third_party_id: str) -> str | None:
         """Return why the queue accepts no more builds of a tenant, or None."""
-        tenant_count, total = self.waiting[third_party_id], self.waiting.total()
+        tenant, stage = stages.split_tenant(third_party_id)
+        tenant_count, total = self.waiting[tenant], self.waiting.total()
         counts = f"running {self.what}: {self.running.total()} (limit {self.limits.running})"
         if not _is_below_limit(tenant_count, self.limits.third_party_waiting):
             tenant_summary = (
-                f"queued {self.what} of tenant {third_party_id}: {tenant_count} (limit "
+                f"queued {self.what} of tenant {tenant}: {tenant_count} (limit "
                 f"{self.limits.third_party_waiting})"
             )
             return f"the queue is full: {tenant_summary}; {counts}; retry later"
+        in_stages = sum(job.waits and job.function.owner == tenant for job in self.jobs if job.function.stage)
+        stage_limit = (self.limits.third_party_waiting + 1) // 2  # The other half is reserved for production.
+        if stage and not _is_below_limit(in_stages, stage_limit):
+            stage_summary = (
+                f"queued {self.what} in stages of tenant {tenant}: {in_stages} (limit {stage_limit})"
+            )
+            return f"the queue is full: {stage_summary}; {counts}; retry later"
         if not _is_below_limit(total, self.limits.waiting):
             total_summary = f"queued {self.what}: {total} (limit {self.limits.waiting})"
             return f"the queue is full: {total_summary}; {counts}; retry later"
@@ -114,16 +129,24 @@ class BuildQueue:
 
     def admissible(self, skipped: Container[str] = ()) -> tuple[BuildJob, ...]:
         """Return the queued builds that may start now, in order, except the Jobs in `skipped`."""
-        running = Counter(self.running)
+        running = [job for job in self.jobs if not job.waits]
         admitted: list[BuildJob] = []
         for job in self.order:
-            tenant = job.function.owner
-            if not _is_below_limit(running.total(), self.limits.running):
+            if not _is_below_limit(len(running), self.limits.running):
                 break
-            if job.name not in skipped and _is_below_limit(running[tenant], self.limits.running_of(tenant)):
-                running[tenant] += 1
+            competing = _count_competing(running, job.function.third_party_id)
+            if job.name not in skipped and _is_below_limit(
+                competing, self.limits.running_of(job.function.owner)
+            ):
+                running.append(job)
                 admitted.append(job)
         return tuple(admitted)
+
+
+def _count_competing(jobs: Iterable[BuildJob], third_party_id: str) -> int:
+    """Count the builds that a new one must fit next to. For production, those of stages are omitted."""
+    tenant, stage = stages.split_tenant(third_party_id)
+    return sum((job.function.owner if stage else job.function.third_party_id) == tenant for job in jobs)
 
 
 def _is_below_limit(count: int, limit: int) -> bool:

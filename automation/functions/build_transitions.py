@@ -61,7 +61,7 @@ def code_request(transition: Transition) -> CodeRequest | None:
     request, state, event = transition.request, transition.state, transition.build_request
     if transition.outdated or _was_cancelled(state, event):
         return None
-    rejection = request.build_queue and request.build_queue.rejection_reason(state.function.owner)
+    rejection = request.build_queue and request.build_queue.rejection_reason(state.function.third_party_id)
     # a new build may replace the function's queued one
     if rejection and not (state.build and state.build.is_queued):
         raise Saturated(rejection)
@@ -127,7 +127,7 @@ def start_build(transition: Transition) -> Decision:
         unchanged = replace(state, build=supersede(build, transition.now))
         return reconfigure(transition, unchanged, spec, prepared.handler)
     build = _new_build(transition, prepared, spec)
-    is_full = queue and not queue.has_capacity(state.function.owner)
+    is_full = queue and not queue.has_capacity(state.function.third_party_id)
     make_reply = replies.queued if request.waits and is_full else replies.started
     retried = isinstance(event, BuildStart) and event.retry
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""

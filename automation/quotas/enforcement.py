@@ -3,37 +3,27 @@
 Only a change that increases a function's usage is checked. A tenant that is above a lowered quota can
 therefore still deploy, shrink and delete its functions. Builds and Jobs wait in `BuildQueue` instead, and
 `service.event_quota` limits events.
+
+A preview must fit next to everything that its tenant uses. Production and the permanent stages must fit only
+next to each other, so previews never block them.
 """
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from dataclasses import dataclass
-from typing import Final
 
-from automation.errors import QuotaExceeded, StackBusy
+from automation.errors import StackBusy
 from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
+from automation.functions import quota_usage
+from automation.quotas.rejections import quota_exceeded
 from automation.quotas.reservations import Amounts, Reservations
 from automation.settings import AutomationSettings
-from components.settings import tenant_quotas
+from automation.stage_expiries import Expiries
+from components import stages
 from components.settings.tenant_quotas import Quota
 from kn_common.state_storage.system import System
-
-_SCALE_REMEDY: Final = "set spec.scaling.maxReplicas to {available}"
-_TEXTS: Final = {
-    Quota.FUNCTIONS: ("", "delete a function"),
-    Quota.INSTANCES: (
-        "this function requests {requested} and the others use {others}",
-        "lower spec.scaling.maxReplicas of another function",
-    ),
-    Quota.PUBLIC_INSTANCES: (
-        "this function requests {requested} and the others use {others}",
-        "remove `public`",
-    ),
-    Quota.SECRETS: ("", "remove all secrets of another function, or all shared secrets"),
-    Quota.TOKENS: ("", "revoke a token"),
-}
-"""For each quota: how an error describes the usage if it is not a count, and the remedy if none is left."""
 
 ReadUsage = Callable[[], Mapping[FunctionId, Amounts]]
 """Returns the recorded usage of a tenant's functions in all stages. Raises PlatformError."""
@@ -51,9 +41,18 @@ class Usage:
 class TenantQuotas:
     """Checks changes against the quotas. Thread-safe."""
 
-    def __init__(self, settings: AutomationSettings, reservations: Reservations, system: System) -> None:
+    def __init__(
+        self,
+        settings: AutomationSettings,
+        reservations: Reservations,
+        expiries: Expiries,
+        functions: FunctionList,
+        system: System,
+    ) -> None:
         self._settings = settings
         self._reservations = reservations
+        self._expiries = expiries
+        self._functions = functions
         self._lock = system.lock()
         self.rejections = Counter[Quota]()
         """Number of rejected requests since this process started."""
@@ -64,12 +63,20 @@ class TenantQuotas:
 
     @contextlib.contextmanager
     def reserve(
-        self, function: FunctionId, before: Amounts, after: Amounts, read_usage: ReadUsage, *, dry_run: bool
+        self,
+        function: FunctionId,
+        before: Amounts,
+        after: Amounts,
+        read_usage: ReadUsage,
+        *,
+        dry_run: bool,
+        has_ttl: bool = False,
     ) -> Iterator[dict[Quota, Usage]]:
         """Reserve what a function will use, while the block records the change.
 
         Yields the tenant's new usage of each limited quota that increases. Raises QuotaExceeded, or StackBusy
-        if the result depends on changes that are still in progress.
+        if the result depends on changes that are still in progress. `has_ttl` means that the change makes
+        its stage temporary.
         """
         tenant = function.owner
         increased = [
@@ -83,12 +90,20 @@ class TenantQuotas:
         with contextlib.ExitStack() as cleanup:
             ahead = [] if dry_run else cleanup.enter_context(self._reservations.reserve(function, after))
             recorded, usage = read_usage(), {}
+            in_use = {name.third_party_id for name in (*recorded, *(other.function for other in ahead))}
+            ignored = set() if has_ttl else self._find_ignored_stages(function, in_use, increased)
             for quota in increased:
-                others = {name: amounts.get(quota, 0) for name, amounts in recorded.items()}
-                others.pop(function, None)
-                self.require(tenant, quota, after[quota], sum(others.values()))
+                others = {
+                    name: amounts.get(quota, 0)
+                    for name, amounts in recorded.items()
+                    if name != function and name.third_party_id not in ignored
+                }
+                by_stage = Counter[str]()
+                for name, amount in others.items():
+                    by_stage[name.stage] += amount
+                self._require(function.third_party_id, quota, after[quota], by_stage)
                 for reservation in ahead:
-                    if (name := reservation.function) != function:
+                    if (name := reservation.function) != function and name.third_party_id not in ignored:
                         others[name] = max(others.get(name, 0), reservation.amounts.get(quota, 0))
                 usage[quota] = Usage(after[quota] + sum(others.values()), self.limit(tenant, quota))
             for quota, expected in usage.items():
@@ -101,24 +116,29 @@ class TenantQuotas:
 
     def require(self, tenant: str, quota: Quota, requested: int, others: int) -> None:
         """Raise QuotaExceeded if a request does not fit next to the tenant's other usage."""
-        limit = self.limit(tenant, quota)
-        if limit is None or requested + others <= limit:
-            return
-        self.count_rejection(quota)
-        usage, remedy = _TEXTS[quota]
-        if limit > others:
-            remedy = _SCALE_REMEDY.format(available=limit - others)
-        usage = usage.format(requested=requested, others=others) or f"it already has {others}"
-        is_in_table = quota in self._settings.tenants.quotas_of(tenant)
-        key = "functionPublicInstances" if quota is Quota.PUBLIC_INSTANCES and not is_in_table else None
-        # With a limit of 0, the tenant cannot free anything.
-        own_remedy = f"{remedy}, or " if limit or quota is Quota.PUBLIC_INSTANCES else ""
-        raise QuotaExceeded(
-            f"quota exceeded: the {quota} quota of tenant {tenant} is {limit}; {usage}; {own_remedy}"
-            f"ask the operator to raise it in the stack key {key or tenant_quotas.KEY}"
-        )
+        self._require(tenant, quota, requested, Counter({"": others}))
 
     def count_rejection(self, quota: Quota) -> None:
         """Count a request that a quota has rejected."""
         with self._lock:
             self.rejections[quota] += 1
+
+    def _require(self, tenant_id: str, quota: Quota, requested: int, others_by_stage: Counter[str]) -> None:
+        tenant = stages.owner_of(tenant_id)
+        limit = self.limit(tenant, quota)
+        if limit is not None and requested + others_by_stage.total() > limit:
+            self.count_rejection(quota)
+            is_in_table = quota in self._settings.tenants.quotas_of(tenant)
+            raise quota_exceeded(tenant_id, quota, limit, requested, others_by_stage, is_in_table=is_in_table)
+
+    def _find_ignored_stages(self, function: FunctionId, in_use: Set[str], quotas: list[Quota]) -> Set[str]:
+        """Return the tenant IDs whose usage a change need not fit next to: previews, unless it is in one."""
+        candidates = {tenant_id for tenant_id in in_use if stages.stage_of(tenant_id)}
+        if not candidates:
+            return set()
+        previews = set(self._expiries.read_all(function.owner))
+        if Quota.SECRETS in quotas:  # A preview gets its secrets before the deployment that sets its expiry.
+            entries = self._functions.summaries(function.owner)
+            deployed = {entry["third_party_id"] for entry in entries if quota_usage.from_list_entry(entry)}
+            previews |= {*candidates, function.third_party_id} - deployed - {function.owner}
+        return set() if function.third_party_id in previews else previews

@@ -10,7 +10,7 @@ from automation.function_secrets import list_indexed
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import Phase
 from automation.ports import ObjectStore
-from automation.stages.expiries import Expiries
+from automation.stage_expiries import Expiries
 from components import stages
 
 

@@ -9,14 +9,14 @@ import asyncio
 import contextlib
 import datetime
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
 from automation.dependencies import Dependencies
-from automation.errors import InvalidEvent, PlatformError, StackBusy
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.events.configuration import Configuration
 from automation.events.model import (
     BuildRequest,
@@ -31,7 +31,7 @@ from automation.events.model import (
 )
 from automation.events.types import NEWER
 from automation.periodic_tasks import Isolated, ShouldStop
-from automation.stages.expiries import Expiries, Expiry
+from automation.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
 from automation.threads import BoundedExecutor
 from components import naming, stages
@@ -43,6 +43,8 @@ RETENTION: Final = datetime.timedelta(hours=25)
 
 _SETTLING_TIME: Final = datetime.timedelta(minutes=15)
 """How long after the expiry a deployment that was already admitted may still create a function."""
+_CERTIFICATE_INTERVAL: Final = datetime.timedelta(hours=6)
+"""Interval between checks for functions that were deleted before their stage. They are listed for a day."""
 _PARALLEL_DELETIONS: Final = 4
 _SOURCE: Final = "io.knative.lambda/stages"
 _LOG: Final = logging.getLogger(__name__)
@@ -62,25 +64,49 @@ class StageManager:
         self._handle = handle
         self._delete_secrets = delete_secrets
         self._delete_dead_letters = delete_dead_letters
-        self._expiries = Expiries(deps.objects, deps.system)
+        self._expiries = deps.stage_expiries
         self._threads = BoundedExecutor(what="requests about stages are in progress", system=deps.system)
-        self._settled: set[Expiry] = set()
-        """Expiries of the stages that are empty, and that need no check until RETENTION has passed."""
+        self._next_cleanup: dict[Expiry, datetime.datetime] = {}
+        """When the leftovers of the stage with each expiry are deleted next."""
+        self._next_certificate_check = deps.clock() + _CERTIFICATE_INTERVAL
 
     async def list_stages(self, scope: str) -> dict[str, Stage]:
         """Return the stages in a scope, by tenant ID."""
         found, now = await self._read_stages(scope), self._deps.clock()
         return {tenant_id: stage for tenant_id, stage in found.items() if stage.exists(now)}
 
-    def admit(self, event: FunctionEvent) -> tuple[FunctionEvent, list[str]]:
-        """Apply an event's time to live. Return the event to process, and notes for its reply."""
+    @contextlib.contextmanager
+    def admit(self, event: FunctionEvent) -> Iterator[tuple[FunctionEvent, list[str]]]:
+        """Yield the event to process, and notes for its reply.
+
+        The event's time to live applies unless the block rejects the event.
+        """
         if not (event.function.stage and isinstance(event, BuildRequest | FunctionRollback)):
-            return event, []
-        is_temporary = self._admit(event)
-        if is_temporary and isinstance(event, FunctionDeploy) and event.configuration.schedules:
+            yield event, []
+            return
+        tenant_id, now = event.function.third_party_id, self._deps.clock()
+        ttl_seconds = event.ttl_seconds if isinstance(event, FunctionDeploy) else None
+        expiry, notes = self._expiries.read(tenant_id), []
+        self._require_open(tenant_id, expiry, now, has_ttl=ttl_seconds is not None)
+        if (expiry or ttl_seconds) and isinstance(event, FunctionDeploy) and event.configuration.schedules:
             names = ", ".join(schedule.name for schedule in event.configuration.schedules)
-            return _without_schedules(event), [f"a temporary stage runs no schedules; skipped: {names}"]
-        return event, []
+            notes.append(f"a temporary stage runs no schedules; skipped: {names}")
+            event = _without_schedules(event)
+        if ttl_seconds is None or event.meta.dry_run:
+            yield event, notes
+            return
+        # The expiry is written first, so that a crash cannot leave a function in a stage without one.
+        added = self._expiries.add(tenant_id, now + datetime.timedelta(seconds=ttl_seconds))
+        try:
+            yield event, notes
+        except DependencyUnavailable:  # The change may still take effect.
+            raise
+        except PlatformError:
+            with contextlib.suppress(DependencyUnavailable):  # The stage then expires by itself.
+                self._withdraw_expiry(tenant_id, added)
+            raise
+        if expiry:
+            self._expiries.remove(expiry)
 
     async def delete(self, tenant_id: str, sender: Sender | None) -> list[FunctionId]:
         """Delete a stage's functions and Secrets. Return the functions that remain until an approval."""
@@ -89,7 +115,8 @@ class StageManager:
             # If this request is interrupted, `delete_expired` finishes it.
             expiry, now = self._expiries.read(tenant_id), self._deps.clock()
             if expiry and expiry.at > now:
-                self._expiries.replace(tenant_id, expiry, now)
+                self._expiries.add(tenant_id, now)
+                self._expiries.remove(expiry)
 
         await self._threads.run(expire_now, stages.owner_of(tenant_id))
         return await self._clear(tenant_id, await self._read_stage(tenant_id), sender, "was deleted")
@@ -97,32 +124,38 @@ class StageManager:
     async def delete_expired(self, should_stop: ShouldStop) -> int:
         """Delete the content of expired stages. Return the number of stages that had any."""
         expiries, now = await self._threads.run(self._expiries.read_all), self._deps.clock()
-        self._settled &= set(expiries.values())
+        self._next_cleanup = {
+            expiry: self._next_cleanup.get(expiry, expiry.at) for expiry in expiries.values()
+        }
+        if checks_certificates := self._next_certificate_check <= now:
+            self._next_certificate_check = now + _CERTIFICATE_INTERVAL
         count = 0
         for tenant_id, expiry in expiries.items():
-            is_due = expiry.at + (RETENTION if expiry in self._settled else datetime.timedelta()) <= now
-            if is_due and not should_stop():
-                with Isolated("failed to delete an expired stage", kl_stage=tenant_id):
+            if should_stop():
+                break
+            with Isolated("failed to delete an expired stage", kl_stage=tenant_id):
+                if expiry.at <= now < expiry.at + _SETTLING_TIME or self._next_cleanup[expiry] <= now:
                     count += await self._delete_expired(tenant_id, expiry, now)
+                elif checks_certificates and now < expiry.at:
+                    await self._delete_certificates(await self._read_stage(tenant_id))
         return count
 
     def close(self) -> None:
         """Release threads."""
         self._threads.close()
 
-    def _admit(self, event: BuildRequest | FunctionRollback) -> bool:
-        """Check that the stage accepts the event, and set its expiry. Return whether it is temporary."""
-        tenant_id, name, now = event.function.third_party_id, event.function.stage, self._deps.clock()
-        ttl_seconds = event.ttl_seconds if isinstance(event, FunctionDeploy) else None
-        expiry = self._expiries.read(tenant_id)
-        if ttl_seconds is None:
+    def _require_open(
+        self, tenant_id: str, expiry: Expiry | None, now: datetime.datetime, *, has_ttl: bool
+    ) -> None:
+        """Raise PlatformError unless the stage accepts a deployment or a rollback."""
+        name = stages.stage_of(tenant_id)
+        if not has_ttl:
             if expiry and expiry.at <= now:
                 raise InvalidEvent(
                     f"the temporary stage {name} ended at {expiry.at.isoformat()}; to create it again, "
                     "deploy with a time to live, such as --ttl 3d"
                 )
-            return expiry is not None
-        if expiry is None or expiry.at <= now:
+        elif expiry is None or expiry.at <= now:
             stage = self._read_stages_now(tenant_id).get(tenant_id, Stage())
             if stage.functions and stage.expires_at is None:
                 raise InvalidEvent(
@@ -131,9 +164,12 @@ class StageManager:
                 )
             if stage.functions and stage.has_expired(now):
                 raise StackBusy(f"stage {name} has expired and is being deleted; retry in a minute")
-        if not event.meta.dry_run:
-            self._expiries.replace(tenant_id, expiry, now + datetime.timedelta(seconds=ttl_seconds))
-        return True
+
+    def _withdraw_expiry(self, tenant_id: str, added: Expiry) -> None:
+        """Remove the expiry of a rejected deployment, unless that would make a function permanent."""
+        stage = self._read_stages_now(tenant_id).get(tenant_id, Stage())
+        if not stage.functions or self._expiries.read(tenant_id) != added:
+            self._expiries.remove(added)
 
     async def _delete_expired(self, tenant_id: str, expiry: Expiry, now: datetime.datetime) -> bool:
         stage = await self._read_stage(tenant_id)
@@ -143,18 +179,20 @@ class StageManager:
             await self._clear(tenant_id, stage, None, "has expired")
             _LOG.info("deleted an expired stage", extra={"kl_stage": tenant_id})
             return True
-        if expiry.at + _SETTLING_TIME <= now and expiry not in self._settled:
+        if self._next_cleanup[expiry] <= now:
+            if expiry.at + _SETTLING_TIME <= now:
+                await self._delete_certificates(stage)
             with contextlib.suppress(StackBusy):  # Another replica or a user is reading the dead letters.
-                await self._delete_leftovers(tenant_id, stage)
-                self._settled.add(expiry)
+                await self._delete_leftovers(tenant_id)
+                self._next_cleanup[expiry] = _next_cleanup_after(expiry, now)
         if expiry.at + RETENTION <= now:
             # Secrets of an empty stage wait until now, because users set them before they deploy it again.
             await self._delete_secrets(tenant_id, stage.deleted)
             await self._threads.run(lambda: self._expiries.remove(expiry))
         return False
 
-    async def _delete_leftovers(self, tenant_id: str, stage: Stage) -> None:
-        """Delete what outlasts a stage's functions: the Secrets of their certificates, and late dead letters.
+    async def _delete_certificates(self, stage: Stage) -> None:
+        """Delete the TLS Secrets of a stage's deleted functions.
 
         cert-manager keeps a Secret when its Certificate is deleted, and would issue it again before that.
         """
@@ -163,10 +201,16 @@ class StageManager:
             url = urlsplit(settings.public_url_of(function.name))
             if secrets and url.scheme == "https":  # Knative names the Secret after the host.
                 await self._threads.run(partial(secrets.delete_certificate, url.netloc), function.owner)
+
+    async def _delete_leftovers(self, tenant_id: str) -> None:
+        """Release the images that an ended stage keeps for later builds, and delete its dead letters."""
+        await self._threads.run(
+            partial(self._deps.built_images.forget, tenant_id), stages.owner_of(tenant_id)
+        )
         await self._delete_dead_letters(tenant_id)
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:
-        """Delete a stage's functions. If none remains, delete its Secrets and a preview's dead letters."""
+        """Delete a stage's functions. If none remains, delete its Secrets and a preview's leftovers."""
         slots = asyncio.Semaphore(_PARALLEL_DELETIONS)
 
         async def delete(function: FunctionId, changed_at: str) -> None:
@@ -197,8 +241,8 @@ class StageManager:
         if not remaining:
             await self._delete_secrets(tenant_id, [*stage.functions, *stage.deleted])
             if stage.expires_at:
-                with contextlib.suppress(PlatformError):  # `_delete_leftovers` tries again.
-                    await self._delete_dead_letters(tenant_id)
+                with contextlib.suppress(PlatformError):  # `delete_expired` tries again.
+                    await self._delete_leftovers(tenant_id)
         return remaining
 
     async def _read_stage(self, tenant_id: str) -> Stage:
@@ -209,6 +253,16 @@ class StageManager:
 
     def _read_stages_now(self, scope: str) -> dict[str, Stage]:
         return read_stages(scope, self._deps.function_list, self._deps.objects, self._expiries)
+
+
+def _next_cleanup_after(expiry: Expiry, now: datetime.datetime) -> datetime.datetime:
+    """Return when to clean up an expired stage again.
+
+    Events that were being retried become dead letters for a while. Each purge reads the whole dead-letter
+    queue, so the interval doubles.
+    """
+    milestones = (expiry.at + delay for delay in (_SETTLING_TIME, RETENTION))
+    return min([now + (now - expiry.at), *(time for time in milestones if time > now)])
 
 
 def _without_schedules(event: FunctionDeploy) -> FunctionDeploy:

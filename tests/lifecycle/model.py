@@ -496,7 +496,11 @@ class Model:
             changed = copy.deepcopy(function)
             changed.apply(command)
             increase = changed.usage[name] - function.usage[name]
-            used = sum(other.usage[name] for other in self.functions.values())
+            # tenants.md: a temporary stage counts only for changes of temporary stages.
+            counted = (
+                target for target in self.functions if target != "preview" or command.target == "preview"
+            )
+            used = sum(self.functions[target].usage[name] for target in counted)
             if increase > 0 and used + increase > limit:
                 return True
         return False

@@ -96,6 +96,7 @@ SEQUENCES = {
     # Tenants and gates
     "stages share nothing but the quota": (
         "deploy v1 file:cron=1; deploy v2 @preview file:cron=1; quota functions=2; deploy v1 @staging",
+        "deploy v1; deploy v1 @staging; quota functions=2; deploy v1 @preview",
         "quota instances=20; deploy v1; deploy v1 @staging --max=15; deploy v1 --max=5; deploy v1 @other",
     ),
     "an automatic rollback skips what a user has rolled back from": (

@@ -3,11 +3,13 @@
 import datetime
 import json
 import uuid
+from unittest.mock import AsyncMock
 
 import pytest
 
+from automation import event_processor
 from automation.calls.subscribers import Subscribers, Subscription
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.field_readers import OBJECT_KEY, SCOPE, TENANT_ID
 from automation.events.model import FunctionId
 from automation.functions.program import function_args
@@ -184,6 +186,96 @@ async def test_stages_share_the_quotas_of_their_tenant(make_world):
     assert (list(tenants), tenants["acme"]["quotas"]["functions"]["used"]) == (["acme"], 2)
 
 
+def with_quotas(make_world, **quotas):
+    return make_world(settings={"tenants": TenantSettings(quotas=json.dumps({"acme": quotas}))})
+
+
+@cases({"functions": 3}, {"instances": 30})
+async def test_previews_do_not_use_up_the_quota_of_permanent_stages(quotas, make_world):
+    world = with_quotas(make_world, **quotas)
+    await deploy_all(world, "acme..pr-1/app", "acme..pr-1/mail", "acme..pr-2/app", ttl=HOUR)
+
+    await deploy_all(world, "acme/app", "acme/mail", "acme..staging/app")
+
+    permanent = error_text(await deploy(world, "acme/third"), 400)
+    assert (permanent.count("production: "), permanent.count("staging: "), "pr-" in permanent) == (
+        1,
+        1,
+        False,
+    )
+    assert "pr-1: " in error_text(await deploy(world, "acme..pr-2/mail"), 400)
+
+
+async def test_quota_error_lists_the_usage_by_stage_and_its_remedies_work(make_world):
+    world = with_quotas(make_world, instances=35)
+    await deploy_all(world, "acme/app")
+    await deploy_all(world, "acme..pr-1/app", "acme..pr-1/mail", ttl=HOUR)
+
+    for attributes in ({"dryrun": True}, {}):
+        assert (
+            "the others use 30 (pr-1: 20, production: 10); set spec.scaling.maxReplicas to 5 in this stage's "
+            "entry under `stages:`, or delete stages that you no longer need"
+        ) in error_text(await deploy(world, "acme..pr-2/app", ttl=HOUR, attributes=attributes), 400)
+    assert "delete stages" not in error_text(await deploy(world, "acme..pr-1/third"), 400)
+
+    await deploy_all(world, "acme..pr-2/app", ttl=HOUR, scaling={"maxReplicas": 5})
+    await client_for(world).delete("/stages/acme..pr-1")
+    await deploy_all(world, "acme..pr-2/mail", ttl=HOUR)
+
+
+async def test_secrets_of_previews_do_not_use_up_the_quota_even_before_a_deployment(make_world):
+    world = with_quotas(make_world, secrets=2)
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+    await deploy_all(world, "acme..staging/app")
+
+    async def put(tenant_id):
+        return await client_for(world).put(f"/tenants/{tenant_id}/secrets/KEY", content=b"x")
+
+    for tenant_id in ("acme..pr-1", "acme..pr-2", "acme..staging", "acme"):
+        assert (await put(tenant_id)).is_success
+    assert "(production: 1, pr-1: 1, pr-2: 1, staging: 1)" in error_text(await put("acme..pr-3"), 400)
+
+
+@pytest.mark.virtual_clock
+async def test_events_of_stages_do_not_use_up_the_rate_of_production(make_world):
+    world = with_quotas(make_world, eventsPerSecond=2)
+    for tenant_id in ("acme", "acme..pr-1"):
+        world.automation.subscribers.put(FunctionId(tenant_id, "app"), Subscription('[{"type": "paid"}]'))
+
+    async def statuses(tenant_id):
+        return [(await send(world, "paid", "a", {}, ACME, thirdpartyid=tenant_id)).status_code for _ in "abc"]
+
+    assert await statuses("acme..pr-1") == await statuses("acme") == [202, 202, 429]
+
+
+async def test_rejected_deployment_neither_creates_a_stage_nor_changes_its_expiry(make_world):
+    world = with_quotas(make_world, functions=1)
+    missing = {"type": "s3", "s3": {"key": "third-party/acme..pr-2/parser/app/"}}
+    assert (await deploy(world, "acme..pr-2/app", ttl=HOUR, source=missing)).is_client_error
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+
+    for name, ttl in (("acme..pr-2/app", HOUR), ("acme..pr-1/mail", 1), ("acme..pr-1/mail", 9 * HOUR)):
+        assert "quota exceeded" in error_text(await deploy(world, name, ttl=ttl), 400)
+
+    assert (await sweep(world, minutes=59), await list_stages(world)) == (0, {"acme..pr-1": ["app"]})
+    assert await sweep(world, minutes=1) == 1
+
+
+@cases(DependencyUnavailable, DeployFailed)
+async def test_failed_deployment_that_has_recorded_its_function_still_expires(error, world, monkeypatch):
+    process_event = event_processor.process_event
+
+    def fail_afterwards(*arguments):
+        process_event(*arguments)
+        raise error("the update failed")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(event_processor, "process_event", fail_afterwards)
+        assert (await deploy(world, "acme..pr-1/app", ttl=HOUR)).is_error
+
+    assert (await sweep(world, hours=1), await list_stages(world)) == (1, {})
+
+
 async def test_temporary_stage_runs_no_schedules(world):
     await deploy_all(world, "acme..staging/app", schedules=NIGHTLY)
     first = await deploy(world, "acme..pr-1/app", ttl=HOUR, schedules=NIGHTLY)
@@ -238,9 +330,21 @@ async def test_only_a_temporary_stage_takes_its_dead_letters_along(make_world, p
     await sweep(world, hours=1)
     assert sorted(path.stem for path in program.folder.glob("*.json")) == kept
 
-    store("acme..pr-1")  # Its last retry was still in progress.
-    await sweep(world, minutes=15)
-    assert sorted(path.stem for path in program.folder.glob("*.json")) == kept
+    for minutes in (0.5, 0.5, 14, 30, 24 * 60):
+        store("acme..pr-1")  # Its last retry was still in progress.
+        await sweep(world, minutes=minutes)
+        assert sorted(path.stem for path in program.folder.glob("*.json")) == kept
+
+
+async def test_dead_letters_of_an_expired_stage_are_purged_ever_more_rarely(world):
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+    await sweep(world, hours=1)
+    world.automation.purge_dead_letters = purge = AsyncMock()
+
+    for _ in range(120):
+        await sweep(world, seconds=30)
+
+    assert purge.await_count == 8
 
 
 async def test_certificates_of_an_expired_stage_are_deleted_after_its_addresses(make_world):
@@ -257,6 +361,21 @@ async def test_certificates_of_an_expired_stage_are_deleted_after_its_addresses(
     assert [*world.secret_storage.values] == [preview, production]
     await sweep(world, minutes=15)
     assert [*world.secret_storage.values] == [production]
+
+
+async def test_certificate_of_a_function_that_leaves_a_preview_early_is_deleted(make_world):
+    world = make_world(settings={"functions": FunctionSettings(domain="fn.test")})
+    await deploy_all(world, "acme..pr-1/app", "acme..pr-1/old", ttl=72 * HOUR)
+    kept, deleted = (
+        (naming.public_host(FunctionId("acme..pr-1", name).name, "fn.test"), "tls.crt")
+        for name in ("app", "old")
+    )
+    world.secret_storage.values |= {kept: b"", deleted: b""}
+    await send(world, f"{NEWER}command.service.delete", "acme..pr-1/old", {})
+
+    await sweep(world, hours=6)
+
+    assert [*world.secret_storage.values] == [kept]
 
 
 async def test_each_deployment_with_a_time_to_live_restarts_it_but_a_dry_run_does_not(world):

@@ -124,6 +124,20 @@ async def test_keeps_image_while_deletion_can_be_rolled_back(world):
     assert (world.clean(), world.has(digest)) == (0, True)
 
 
+async def test_ended_stage_keeps_no_image_for_a_rollback_or_for_reuse(world):
+    world.function = FunctionId("tp1..pr-1", "p1")
+    world.automation.deps.stage_expiries.add("tp1..pr-1", world.clock.ago(hours=-9))
+    digest = world.build()
+    record = {"image": world.name(digest), "began_at": world.clock.ago(hours=0).isoformat()}
+    world.objects.put("builds/images/tp1..pr-1/hash.json", json.dumps(record).encode(), "application/json")
+    assert world.clean() == 0
+
+    await world.automation.stages.delete("tp1..pr-1", None)
+
+    assert (world.clean(), world.has(digest), world.clean()) == (1, False, 0)
+    assert list(world.objects.keys("builds/own-images/")) == []
+
+
 async def test_keeps_image_that_other_functions_may_reuse(world):
     digest = world.build_and_remove()
     record = {"image": world.name(digest), "began_at": world.clock.ago(hours=22).isoformat()}

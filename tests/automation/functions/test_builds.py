@@ -77,6 +77,22 @@ def test_new_build_needs_free_slot_unless_small(line, whose, small, room):
     assert line.has_capacity(whose, small=small) is room
 
 
+def in_preview(jobs):
+    return [replace(one, name=f"pr-{one.name}", function=FunctionId("a..pr-1", one.name)) for one in jobs]
+
+
+def test_previews_do_not_use_up_the_slots_of_production():
+    running = in_preview(job(f"a-runs-{number}", waits=False) for number in range(3))
+    full = queue("", running)
+    assert (full.has_capacity("a"), full.has_capacity("a..pr-2")) == (True, False)
+    assert not queue("aaa", []).has_capacity("a..pr-2")
+
+    line = queue("", [*running, *in_preview(many("a", 3)), job("a-late", 600)])
+    assert (names(line.admissible()), line.position("a-late")["position"]) == ("a-late", 1)
+    assert line.rejection_reason("a") is None
+    assert "queued builds in stages of tenant a: 3 (limit 3)" in line.rejection_reason("a..pr-2")
+
+
 def test_queue_limits_per_tenant_and_total():
     half, full = queue("aaa", many("a", 5)), queue("", [one for whose in "abcde" for one in many(whose, 2)])
     assert half.rejection_reason("b") is None

@@ -44,12 +44,11 @@ class Expiries:
         """Return a stage's expiry, or None if the stage is not temporary."""
         return self.read_all(tenant_id).get(tenant_id)
 
-    def replace(self, tenant_id: str, previous: Expiry | None, at: datetime.datetime) -> None:
-        """Set a stage's expiry, in whole seconds."""
+    def add(self, tenant_id: str, at: datetime.datetime) -> Expiry:
+        """Add an expiry, in whole seconds, next to those that a stage has."""
         key = f"{naming.TEMPORARY_STAGES}{tenant_id}/{int(at.timestamp())}/{self._system.uuid().hex}"
         self._objects.put(key, b"", "text/plain")
-        if previous:
-            self.remove(previous)
+        return Expiry(at.replace(microsecond=0), (key,))
 
     def remove(self, expiry: Expiry) -> None:
         """Remove an expiry. One that was set after it was read remains."""
