@@ -32,6 +32,7 @@ PLACEHOLDER_HINTS = {
     "secret set 1 KEY",
     "send TYPE DATA --server 1",
     "token create NAME --rights deploy",
+    "stage delete STAGE",
 }
 """Hints with placeholders for values that only the user knows."""
 DYNAMIC_HINTS = {"runs 1"}
