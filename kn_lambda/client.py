@@ -16,10 +16,13 @@ from pathlib import Path
 from typing import Any, Final, Self
 from urllib.parse import quote, urlencode, urljoin, urlsplit
 
+from components import stages
+from kn_lambda import ignored_input, targets
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.function_names import ids_of, is_in_stage, name_of, qualify_name, qualify_tenant
 from kn_lambda.output import Output
 from kn_lambda.proxies import Endpoint
+from kn_lambda.redaction import register_token
 from kn_lambda.responses import (
     HEALTHY_STREAM_SECONDS,
     MAX_UPLOAD_ATTEMPTS,
@@ -33,7 +36,7 @@ from kn_lambda.responses import (
     version_mismatch,
     wrong_server_error,
 )
-from kn_lambda.settings import Settings, normalize_url, resolve_settings
+from kn_lambda.settings import Settings, normalize_url, resolve_context, resolve_settings
 
 CLOUDEVENT_MEDIA_TYPE: Final = "application/cloudevents+json"
 SOURCE: Final = "kn-lambda"
@@ -44,6 +47,7 @@ _EVENT_STREAM_MEDIA_TYPE: Final = "text/event-stream"
 _RESPONSE_TIMEOUT_SECONDS: Final = 60
 _VERSION_TIMEOUT_SECONDS: Final = 1
 _PAGE_SIZE: Final = 100
+_SETTING_FLAGS: Final = ("server", "context", "stage", "third_party")
 _CONNECTION_ERRORS: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
 
 
@@ -56,6 +60,14 @@ class Service:
         self._notify = notify
         self._tunnel = None
         self._has_responded = False
+        register_token(settings.token)
+        if not (settings.token.isascii() and settings.token.isprintable()):
+            raise CommandError(
+                "the token contains a line break or another invalid character "
+                f"(source: {settings.origins.get('token', 'unknown')})",
+                Exit.USAGE_ERROR,
+                "provide only the token, on one line",
+            )
         if not (settings.server or settings.kube):
             raise CommandError(
                 "no control plane is configured",
@@ -86,8 +98,8 @@ class Service:
         return qualify_name(name, self.settings)
 
     def select_functions(self, name: str = "") -> dict[str, str]:
-        """Return the query parameters for a function, or without a name for the selected stage."""
-        if name or not (self.settings.stage and self.settings.third_party):
+        """Return the query parameters for a function, or without a name for the selected stage and tenant."""
+        if name or not (self.settings.tenant_flag or (self.settings.stage and self.settings.third_party)):
             return ids_of(name)
         return {"third_party_id": qualify_tenant(self.settings.third_party, self.settings)}
 
@@ -96,7 +108,9 @@ class Service:
         return is_in_stage(record["third_party_id"], self.settings)
 
     def restrict_to_stage(self, records: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Return the records of the stage that the user has specified, or all if there is none."""
+        """Return the records of the stage and the `--tenant` that the user has specified, if any."""
+        scope = self.settings.tenant_flag
+        records = (record for record in records if stages.includes(scope, record["third_party_id"]))
         return list(filter(self.is_in_stage, records) if "stage" in self.settings.origins else records)
 
     def get(self, path: str, **query: object) -> dict[str, Any]:
@@ -353,13 +367,30 @@ class _StreamUnavailable(Exception):
 
 
 def connect_service(args: Namespace) -> Service:
-    """Return a client configured by flags, variables and files. Raises CommandError."""
-    return Service(settings_from_args(args), Output(quiet=args.quiet).info)
+    """Return a client configured by flags, variables and files. Raises CommandError.
+
+    If the command changes something, its tenant and stage are announced.
+    """
+    output = Output(quiet=args.quiet, colour=args.color)
+    for warning in _find_ignored_settings(args):
+        output.warn(warning)
+    with contextlib.ExitStack() as stack:
+        service = stack.enter_context(Service(settings_from_args(args), output.info))
+        targets.announce_arguments(service, args)
+        stack.pop_all()
+    return service
+
+
+def _find_ignored_settings(args: Namespace) -> Iterator[str]:
+    yield from ignored_input.find_ignored_variables(os.environ)
+    if args.context:
+        name, context = resolve_context({"context": args.context}, os.environ)
+        yield from ignored_input.find_overridden_context(name, context, os.environ, vars(args))
 
 
 def settings_from_args(args: Namespace) -> Settings:
     """Return the settings of a command. Raises CommandError."""
-    flags = {"server": args.server, "context": args.context, "stage": getattr(args, "stage", None)}
+    flags = {key: value for key, value in vars(args).items() if key in _SETTING_FLAGS}
     return resolve_settings(flags, os.environ, Path.cwd())
 
 

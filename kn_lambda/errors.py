@@ -3,6 +3,7 @@
 from enum import IntEnum
 
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
+from kn_lambda.redaction import redact
 
 
 class Exit(IntEnum):
@@ -33,10 +34,10 @@ class CommandError(Exception):
     """Stops a command with an error message. `hint` is a command or another remedy."""
 
     def __init__(self, message: str, status: Exit = Exit.FAILED, hint: str = "") -> None:
-        super().__init__(message)
-        self.message = message
+        self.message = redact(message)
         self.status = status
-        self.hint = hint
+        self.hint = redact(hint)
+        super().__init__(self.message)
 
     @property
     def remedy(self) -> str:

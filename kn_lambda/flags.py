@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import argparse
 from difflib import get_close_matches
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.hints import make_copyable
 
 if TYPE_CHECKING:
     from typing import Any, NoReturn
@@ -48,6 +47,21 @@ def _tenant(text: str) -> Flag:
     return _flag("--tenant --third-party", text, "TENANT", dest="third_party")
 
 
+def _parse_tenant(text: str) -> str:
+    if not text.strip():
+        raise argparse.ArgumentTypeError("the tenant is empty; check for an unset shell variable")
+    return text
+
+
+def _strict_tenant(text: str) -> Flag:
+    """Define `--tenant` so that it rejects an empty value. Commands that have always accepted one warn."""
+    return _flag("--tenant --third-party", text, "TENANT", None, dest="third_party", type=_parse_tenant)
+
+
+def _stage(text: str) -> Flag:
+    return _flag("--stage", text, "NAME", default=None)
+
+
 def _parse_template(name: str) -> str:
     """Return the documented name of a template, so that argparse also accepts its former name."""
     from service.console.starter_code import resolve_template_name
@@ -67,7 +81,10 @@ _DATA = _positional(
 )
 _LETTER = _positional("letter", "the dead letter's ID, or a unique prefix of it", "ID")
 _OPTIONAL_LETTER = _positional(
-    "letter", "a dead letter's ID, or a unique prefix of it (default: all dead letters)", "ID", default=""
+    "letter",
+    "a dead letter's ID, or a unique prefix of it (default: all that the flags select)",
+    "ID",
+    default="",
 )
 _CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
@@ -124,7 +141,7 @@ _JOB = (
 )
 _SPEC = (
     _flag("--name", "the function name (default: the name in function.yaml, or the folder name)"),
-    _tenant("the function's tenant (default: the tenant in function.yaml, or of the context)"),
+    _strict_tenant("the function's tenant (default: the tenant in function.yaml, or of the context)"),
     _flag(
         "--env",
         "set an environment variable; other variables are unchanged",
@@ -154,11 +171,19 @@ _SPEC = (
     ),
 )
 _TTL = _flag("--ttl", "make the stage temporary: delete it after this time, such as 3d", "TIME", default=None)
-_STAGE = _flag(
-    "--stage",
-    "the stage, such as staging (default: the context's stage, or production)",
-    "NAME",
-    default=None,
+_STAGE = _stage("the stage, such as staging (default: the context's stage, or production)")
+_TENANT = _strict_tenant("the tenant, if the function's name has none (default: the context's tenant)")
+_LISTED_TENANT = _strict_tenant(
+    "the tenant (default: the context's for a function or a stage, otherwise all)"
+)
+_EXPECTED_STAGE = _stage("warn if the ID belongs to another stage; an ID is found in any stage")
+_UNUSED_STAGE = _stage("the stage for suggested commands; an ID is found in any stage")
+_DLQ_SCOPE = (
+    _strict_tenant("select only this tenant's dead letters in one stage, which is production by default"),
+    _stage(
+        "select only this stage of the tenant (default: the context's stage; without a stage or --tenant, "
+        "all stages of all tenants that the token can access)"
+    ),
 )
 
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
@@ -264,7 +289,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "list only functions in this phase: absent, building, ready, updating, failed or deleted; "
             "deleted functions are hidden by default",
         ),
-        _tenant("list only the functions of this tenant"),
+        _tenant("list only the functions of this tenant (default: all tenants)"),
         _number("--limit", "maximum number of functions to list (default: 1000)", default=1000),
     ),
     "describe": (_FUNCTION, _switch("-w --watch", "print the status again after each change")),
@@ -459,7 +484,31 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "login": (_CONFIG_DRY_RUN,),
     "completion": (_positional("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
-FLAGS |= {command: (*FLAGS.get(command, ()), _STAGE) for command in STAGE_COMMANDS if COMMANDS[command][1]}
+_SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
+    **dict.fromkeys(("dlq ls", "dlq replay", "dlq purge"), _DLQ_SCOPE),
+    **dict.fromkeys(("build ls", "runs ls"), (_LISTED_TENANT, _STAGE)),
+    **dict.fromkeys(("reject", "runs cancel", "runs callback"), (_EXPECTED_STAGE,)),
+    **dict.fromkeys(("runs show", "runs logs", "dlq show"), (_UNUSED_STAGE,)),
+    **dict.fromkeys(("dev", "doctor"), (_STAGE,)),
+    "send": (_strict_tenant("the tenant of the event (default: the context's tenant)"), _STAGE),
+    "approve": (
+        _strict_tenant("list only the plans of this tenant (default: all tenants)"),
+        _stage("list only the plans of this stage (default: the context's stage, or all stages)"),
+    ),
+    "logs": (
+        _TENANT,
+        _stage("the stage (default: the context's stage, or production; with --correlation, all stages)"),
+    ),
+}
+"""`--tenant` and `--stage` for the commands that do not act on one function of the selected stage."""
+
+
+def _scope_flags(command: str) -> tuple[Flag, ...]:
+    has_tenant = any("--tenant" in names for names, _ in FLAGS.get(command, ()))
+    return _SCOPE_FLAGS.get(command, (_STAGE,) if has_tenant else (_TENANT, _STAGE))
+
+
+FLAGS |= {name: (*FLAGS.get(name, ()), *_scope_flags(name)) for name in STAGE_COMMANDS if COMMANDS[name][1]}
 EXAMPLES = {
     "init": ("init hello", "init shop --template http --language typescript"),
     "dev": ("dev hello --event @hello/event.json", "dev .", "dev hello --debug"),
@@ -526,6 +575,27 @@ COMMON = (
 
 
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+_FLAG_TYPO_RATIO = 0.7
+_STAGE_NAMES = ("production", "staging")
+"""Stages that other tools select with a flag of their own, such as `--prod`."""
+_TOKEN_COMMANDS = ("login", "context set")
+
+
+class Option(NamedTuple):
+    """The spellings of a flag, and its value if it is omitted."""
+
+    names: tuple[str, ...]
+    default: Any
+
+
+def list_options(command: str) -> dict[str, Option]:
+    """Return a command's flags and the global ones, by the name of their attribute."""
+    options = {}
+    for names, settings in (*FLAGS.get(command, ()), *COMMON):
+        if long_name := next((name for name in names if name.startswith("--")), ""):
+            attribute = settings.get("dest", long_name[2:].replace("-", "_"))
+            options[attribute] = Option(names, settings.get("default", False))
+    return options
 
 
 class Parser(argparse.ArgumentParser):
@@ -533,16 +603,27 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         """Raise the error for invalid arguments."""
-        mistyped = (
-            [word for word in message.split() if word.startswith("-")] if "unrecognized" in message else []
-        )
-        matches = mistyped and get_close_matches(mistyped[0], self._option_string_actions, 1)
-        suggestion = f"; did you mean {matches[0]}?" if matches else ""
-        if mistyped and mistyped[0].partition("=")[0] in ("--tenant", "--third-party"):
-            suggestion = "; name a function as TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY"
-        raise CommandError(
-            f"{message}{suggestion}", Exit.USAGE_ERROR, f"{self.prog.partition(' ')[2]} --help"
-        )
+        command = self.prog.partition(" ")[2]
+        if message.startswith("unrecognized"):
+            flags = [word.partition("=")[0] for word in message.split() if word.startswith("-")]
+            if any("token" in flag for flag in flags) or (command in _TOKEN_COMMANDS and not flags):
+                message = (  # The arguments are not repeated, because one of them may be a token.
+                    "unrecognized arguments; to provide a token, set KN_LAMBDA_TOKEN, or pass it on standard "
+                    "input to `login` or to `context set --token-stdin`"
+                )
+            elif flags:
+                message += self._suggest_flag(flags[0].lstrip("-"))
+        raise CommandError(message, Exit.USAGE_ERROR, f"{command} --help")
+
+    def _suggest_flag(self, name: str) -> str:
+        from kn_lambda.similar_names import find_similar
+
+        known = {flag[2:] for flag in self._option_string_actions if flag.startswith("--")}
+        # The dashes are not compared, because they would make all short flags similar.
+        if matches := get_close_matches(name, known, 1, _FLAG_TYPO_RATIO):
+            return f"; did you mean --{matches[0]}?"
+        stage = name if name in _STAGE_NAMES else find_similar(name, _STAGE_NAMES)
+        return f"; did you mean --stage {stage}?" if stage and "stage" in known else ""
 
 
 def parse_duration(text: str) -> float:
@@ -553,10 +634,10 @@ def parse_duration(text: str) -> float:
     return float(number) * _UNITS[unit]
 
 
-def build_parser(command: str) -> Parser:
+def build_parser(command: str, program: str = "kn-lambda") -> Parser:
     """Build the parser for one command. Building all parsers would take longer than most commands."""
     text = COMMANDS[command][0]
-    examples = make_copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
+    examples = "".join(f"\n  {program} {example}" for example in EXAMPLES.get(command, ()))
     positionals = [
         f"[{options['metavar']}]" if options.get("nargs") in ("?", "*") else options["metavar"]
         for names, options in FLAGS.get(command, ())
@@ -569,6 +650,7 @@ def build_parser(command: str) -> Parser:
         formatter_class=lambda prog: argparse.RawDescriptionHelpFormatter(prog, max_help_position=28),
         allow_abbrev=False,
     )
+    command_parser.set_defaults(command=command)
     command_flags = command_parser.add_argument_group("flags") if command in FLAGS else command_parser
     for names, settings in FLAGS.get(command, ()):
         (command_flags if names[0].startswith("-") else command_parser).add_argument(*names, **settings)

@@ -10,7 +10,13 @@ from components.stages import PRODUCTION
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import MANIFESTS, Manifest, describe_ignored_keys, load_manifest
 from kn_lambda.spec_variables import choose_secrets, expand_secrets, variables_of
-from kn_lambda.stage_overrides import suggest_key
+from kn_lambda.stage_overrides import (
+    apply_override,
+    find_dropped_secrets,
+    find_unapplied_keys,
+    select_keys,
+    suggest_key,
+)
 
 _PROBLEM: Final = re.compile(r"\s*(?:spec|layers\.file)\.(?P<field>[^\s:]+): (?P<text>.*)")
 """A problem as the control plane reports it. `layers.file` is its copy of the file's `spec`."""
@@ -125,7 +131,7 @@ def find_warnings(folder: Path, stage: str = "") -> list[str]:
 
 
 def _stage_warnings(manifest: Manifest) -> Iterator[str]:
-    """Yield a likely misspelling of the selected stage, and the problems that only other stages have.
+    """Yield likely mistakes in the selected stage's entries, and the problems that only other stages have.
 
     Those problems do not stop a deployment, because the control plane may know newer fields.
     """
@@ -133,12 +139,36 @@ def _stage_warnings(manifest: Manifest) -> Iterator[str]:
         yield manifest.describe_problem(
             f"stages.{key}", f"stages has no entry for the stage {manifest.stage}; did you mean {key}?"
         )
+    for key, reason in find_unapplied_keys(manifest.overrides, manifest.stage):
+        yield manifest.describe_problem(f"stages.{key}", f"stages.{key} {reason}")
+    yield from _accidental_removals(manifest)
     reported = set(_validate(manifest))
     for stage in dict.fromkeys([*manifest.overrides, PRODUCTION]):
         for problem in _validate(manifest._replace(stage=stage)):
             if problem not in reported:
                 reported.add(problem)
                 yield f"the stage {stage} cannot be deployed: {problem}"
+
+
+def _accidental_removals(manifest: Manifest) -> Iterator[str]:
+    """Yield the overrides of the selected stage that remove settings without saying so."""
+    spec = manifest.document.get("spec") or {}
+    for key in select_keys(manifest.overrides, manifest.stage):
+        path, override = f"stages.{key}", manifest.overrides[key] or {}
+        for field in manifest.blank_fields:
+            if field.startswith(f"{path}.") and not field.startswith(f"{path}.schedules["):
+                yield manifest.describe_problem(
+                    field,
+                    f"{field} has no value, which removes the setting in this stage; delete the line to "
+                    "inherit the setting, or write null to confirm",
+                )
+        if dropped := find_dropped_secrets(spec, override):
+            yield manifest.describe_problem(
+                f"{path}.secrets",
+                f"{path}.secrets replaces the inherited list, so this stage loses {', '.join(dropped)}; list "
+                f"what it needs, or confirm with env: {{{dropped[0]}: null}}",
+            )
+        spec = apply_override(spec, override)
 
 
 def _misnamed_files(folder: Path) -> Iterator[str]:

@@ -48,9 +48,11 @@ def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
     entry = detection.entry if detection else ""
     functions = _find_functions(code, 1 if detection else _MAX_DEPTH)
     if len(functions) > bool(detection) and not _is_function(code, entry, functions.values()):
+        manifests = (PurePosixPath(path) for path in code if PurePosixPath(path).name in MANIFESTS)
+        names = sorted({*functions, *(str(path.parent) for path in manifests)})
         raise CommandError(
-            f"{folder} contains function folders: {', '.join(functions)}; specify one of them, use "
-            "`deploy --changed` for all that have changed, or use --handler if they form a single function",
+            f"{folder} contains function folders: {', '.join(names)}; specify one of them, add --changed "
+            "to deploy all that have changed, or use --handler if they form a single function",
             Exit.USAGE_ERROR,
             f"deploy {shlex.quote(str(folder / next(iter(functions))))}",
         )

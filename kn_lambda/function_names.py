@@ -41,7 +41,7 @@ def qualify_name(name: str, settings: "Settings") -> str:
         raise CommandError(f"invalid function name {name!r}: use NAME or TENANT/NAME", Exit.USAGE_ERROR)
     if not tenant:
         raise CommandError(
-            f"no tenant specified for {name!r}: use TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY",
+            f"no tenant specified for {name!r}: use TENANT/NAME or --tenant, or set KN_LAMBDA_TENANT",
             Exit.USAGE_ERROR,
         )
     tenant_id = qualify_tenant(tenant, settings)
@@ -75,14 +75,10 @@ def qualify_tenant(tenant: str, settings: "Settings") -> str:
 
 
 def require_tenant(settings: "Settings", *, flag: str | None = None) -> str:
-    """Return the ID of a tenant in the selected stage. Raises CommandError.
-
-    `flag` is the value of --tenant, for a command that has it. It overrides the default tenant.
-    """
+    """Return the ID of a tenant in the selected stage. `flag` overrides the default. Raises CommandError."""
     if tenant := flag or settings.third_party:
         return qualify_tenant(tenant, settings)
-    remedy = "set the context's --tenant" if flag is None else "use --tenant TENANT"
-    raise CommandError(f"no tenant specified: {remedy}, or set KN_LAMBDA_THIRD_PARTY", Exit.USAGE_ERROR)
+    raise CommandError("no tenant specified: use --tenant TENANT, or set KN_LAMBDA_TENANT", Exit.USAGE_ERROR)
 
 
 def listed_stage(settings: "Settings") -> str:
@@ -136,31 +132,53 @@ def name_from_metadata(metadata: Mapping[str, Any]) -> str:
     return f"{tenant}/{name}" if tenant and name else name
 
 
+def reject_other_tenant(args: Namespace) -> None:
+    """Raise CommandError if a full name in the arguments contradicts `--tenant`."""
+    if not (flag := _overriding_tenant(args)):
+        return
+    from components import stages
+
+    values = vars(args)
+    for name in (*values.get("names", ()), values.get("name"), values.get("build"), values.get("all")):
+        is_name = isinstance(name, str) and not name.startswith(_DATA_PREFIXES)
+        tenant = name.rpartition("/")[0] if is_name else ""
+        if tenant and not stages.includes(flag, tenant):
+            raise CommandError(
+                f"{name} has the tenant {tenant}, but --tenant is {flag}; remove one of them",
+                Exit.USAGE_ERROR,
+            )
+
+
+def _overriding_tenant(args: Namespace) -> str:
+    """Return `--tenant`, except for `secret`. There it has always been a default that a full name beats."""
+    return "" if args.command.startswith("secret ") else vars(args).get("third_party") or ""
+
+
 def fill_default_name(args: Namespace) -> None:
     """Default an omitted name to the function in the current folder.
 
     Raises CommandError if the current folder is not a function.
     """
-    values = vars(args)
+    values, tenant = vars(args), _overriding_tenant(args)
     for name in ("name", "build", "all"):
         if values.get(name, "") is None:
             spans_functions = values.get("correlation") or values.get("shared")
-            values[name] = "" if spans_functions else _require_function_name(Path.cwd())
+            values[name] = "" if spans_functions else _require_function_name(Path.cwd(), tenant)
     first = str(values.get("name") or "")
     is_data = first.startswith(_DATA_PREFIXES) or (first and (values.get("text") or values.get("bytes")))
     if "data" in values and not args.data and is_data:
-        args.name, args.data = _require_function_name(Path.cwd()), first
+        args.name, args.data = _require_function_name(Path.cwd(), tenant), first
     elif first.startswith("@"):  # `why @4`
-        args.name = _require_function_name(Path.cwd()) + first
+        args.name = _require_function_name(Path.cwd(), tenant) + first
     elif first.isdecimal() and (
         next_argument := next((name for name in _NUMERIC_ARGUMENTS if name in values), "")
     ):
         _shift_numeric_argument(args, first, next_argument)
 
 
-def current_function_name() -> str:
+def current_function_name(tenant: str = "") -> str:
     """Return the name of the function in the current folder, or "" if there is none."""
-    return _require_function_name(Path.cwd()) if is_function(Path.cwd()) else ""
+    return _require_function_name(Path.cwd(), tenant) if is_function(Path.cwd()) else ""
 
 
 def folder_of(name: str) -> str:
@@ -179,13 +197,13 @@ def _shift_numeric_argument(args: Namespace, number: str, next_argument: str) ->
         Path.cwd()
     ):
         return
-    args.name = _require_function_name(Path.cwd())
+    args.name = _require_function_name(Path.cwd(), _overriding_tenant(args))
     value = number if next_argument == "data" else int(number)
     vars(args)[next_argument] = [value, *current_value] if isinstance(current_value, list) else value
 
 
-def _require_function_name(folder: Path) -> str:
-    """Return the name under which the folder is deployed."""
+def _require_function_name(folder: Path, tenant: str) -> str:
+    """Return the name under which the folder is deployed. `tenant` overrides the one in function.yaml."""
     if not is_function(folder):
         raise CommandError(
             f"the following arguments are required: NAME ({folder} is not a function folder)",
@@ -193,7 +211,9 @@ def _require_function_name(folder: Path) -> str:
             "ls",
         )
     metadata = read_manifest(folder).get("metadata") or {}
-    return name_from_metadata(metadata) or name_from_folder(folder)
+    return name_from_metadata({**metadata, "namespace": tenant} if tenant else metadata) or name_from_folder(
+        folder
+    )
 
 
 def is_function(folder: Path) -> bool:

@@ -1,7 +1,7 @@
 """Reads `function.yaml`, the specification in a function's folder."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from difflib import get_close_matches
 from enum import Enum, auto
@@ -70,6 +70,8 @@ class Manifest(NamedTuple):
     """The line of each key and list item, by its path, such as `spec.schedules[0].name`."""
     stage: str = ""
     """Empty for production."""
+    blank_fields: Sequence[str] = ()
+    """The paths of the keys that have no value, not even `null`."""
 
     @property
     def overrides(self) -> dict[str, Any]:
@@ -151,7 +153,7 @@ def load_manifest(folder: Path, stage: str = "") -> Manifest | None:
         raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.USAGE_ERROR) from error
     if not isinstance(document, dict):
         raise CommandError(f"{path} must contain metadata and spec", Exit.USAGE_ERROR)
-    manifest = Manifest(path, document, reader.lines, stage)
+    manifest = Manifest(path, document, reader.lines, stage, reader.blank_fields)
     problems = [manifest.describe_problem(*entry) for entry in reader.problems]
     problems += [
         manifest.describe_problem(field, problem, example_of=example_of)
@@ -286,6 +288,7 @@ class _LiteralYamlReader:
         self.problems: list[tuple[str, str]] = []
         """The key paths with errors, and their messages."""
         self.lines: dict[str, int] = {}
+        self.blank_fields: list[str] = []
 
     def read(self, text: str) -> Any:
         """Return the document, or None if it is empty. Raises yaml.YAMLError or RecursionError."""
@@ -333,6 +336,8 @@ class _LiteralYamlReader:
 
     def _read_scalar(self, tag: str, text: str, key_path: _KeyPath, *, is_plain: bool) -> Any:
         if tag == "null":
+            if not text:
+                self.blank_fields.append(_format_path(key_path))
             return None
         kind = _kind_of(key_path)
         if kind is _Kind.SETTING and is_plain:

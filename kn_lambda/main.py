@@ -30,6 +30,12 @@ def main(argv: Sequence[str] | None = None) -> int:
         from kn_lambda.commands.completion import print_suggestions
 
         return print_suggestions(argv[1:])
+    from contextvars import copy_context
+
+    return copy_context().run(_report_errors, argv)  # Hints remember the flags for this command only.
+
+
+def _report_errors(argv: list[str]) -> int:
     from kn_lambda.errors import CommandError
 
     try:
@@ -51,11 +57,18 @@ def _dispatch(argv: list[str]) -> int:
 
         return env(arguments)
     from kn_lambda.flags import build_parser
+    from kn_lambda.hints import program_name, remember_invocation
+    from kn_lambda.ignored_input import find_empty_arguments
+    from kn_lambda.output import Output
 
-    args = build_parser(command).parse_intermixed_args(arguments)
-    if not {"name", "build", "all"}.isdisjoint(vars(args)):
-        from kn_lambda.function_names import fill_default_name
+    args = build_parser(command, program_name(sys.argv[0])).parse_intermixed_args(arguments)
+    remember_invocation(args)
+    for warning in find_empty_arguments(command, arguments):
+        Output(colour=args.color).warn(warning)
+    if not {"name", "names", "build", "all"}.isdisjoint(vars(args)):
+        from kn_lambda.function_names import fill_default_name, reject_other_tenant
 
+        reject_other_tenant(args)
         fill_default_name(args)
     return _run(target, args)
 
@@ -117,10 +130,13 @@ def _run(target: str, args: Namespace) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.DONE
     except Exception as error:
-        if args.verbose:
-            raise
-        output.info(f"{output.colorize('red', 'error')}: {type(error).__name__}: {error}")
-        output.info("  this is a bug in kn-lambda; run it again with --verbose for details")
+        if args.verbose:  # Python itself would print the traceback without masking tokens.
+            import traceback
+
+            Output().info(traceback.format_exc().rstrip())
+            return Exit.FAILED
+        remedy = "this is a bug in kn-lambda; run it again with --verbose for details"
+        output.error(CommandError(f"{type(error).__name__}: {error}", hint=remedy))
         return Exit.DEFECT
 
 

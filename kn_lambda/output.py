@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TextIO
 
 from kn_lambda.errors import CommandError
 from kn_lambda.hints import make_copyable
+from kn_lambda.redaction import redact
 
 if TYPE_CHECKING:
     from automation.logs.lines import Message
@@ -74,7 +75,7 @@ class Output:
     def info(self, text: str) -> None:
         """Print a message for the user."""
         if not self.quiet:
-            self.err.write(make_copyable(text) + "\n")
+            self.err.write(redact(make_copyable(text)) + "\n")
             self.err.flush()
 
     def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.redaction import redact
 from service import VERSION
 
 _LIST_COMMANDS: Final = {
@@ -82,7 +83,7 @@ class Response:
 
     def unexpected_error(self, expected: str) -> CommandError:
         """Return the error for a response that lacks something the control plane always sends."""
-        text = " ".join(self.body[: 2 * _MAX_BODY_CHARACTERS].decode(errors="replace").split())
+        text = " ".join(self.redacted_text[: 2 * _MAX_BODY_CHARACTERS].split())
         excerpt = text[:_MAX_BODY_CHARACTERS] + "…" * (len(text) > _MAX_BODY_CHARACTERS) or "an empty body"
         return _UnexpectedResponse(
             f"{self.request} returned {self.status} without {expected}: {excerpt}\n  this address may belong "
@@ -97,6 +98,11 @@ class Response:
             return self.json().get(name)
         except CommandError:
             return None
+
+    @property
+    def redacted_text(self) -> str:
+        """The body for an excerpt. A proxy may echo the token, and a part of it would not be recognized."""
+        return redact(self.body.decode(errors="replace"))
 
     @property
     def is_html(self) -> bool:
@@ -179,7 +185,7 @@ def _default_message(response: Response) -> str:
     if text := _DEFAULT_MESSAGES.get(response.status):
         return text
     phrase = http.client.responses.get(response.status, "")
-    body = response.body.decode(errors="replace")
+    body = response.redacted_text
     excerpt = (
         f": {body[:_MAX_BODY_CHARACTERS]}"
         if body.strip() and not (response.is_html or body.startswith("{"))

@@ -1,13 +1,14 @@
 """Resolves the control plane's URL and token, the default tenant and the stage.
 
-Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_THIRD_PARTY`, `_STAGE`, `_CONTEXT`), a context
-in the configuration file, and the local platform.
+Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_TENANT`, `_STAGE`, `_CONTEXT`), a context in
+the configuration file, and the local platform.
 """
 
 import contextlib
 import os
 import shlex
 import stat
+import string
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -18,9 +19,12 @@ from kn_common import textfiles
 from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
+from kn_lambda.redaction import redact
 
 _LOCAL_TENANT: Final = "demo"
 _VARIABLES: Final = ("server", "token", "third_party", "stage")
+_PADDING: Final = string.whitespace + "\N{NO-BREAK SPACE}\N{BYTE ORDER MARK}"
+"""What files, editors and the secrets of CI systems add around a token or a URL."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,13 +37,18 @@ class Settings:
     """The `context` and `namespace` of a cluster, used for port forwarding while a command runs."""
     cluster: Mapping[str, str] = field(default_factory=dict)
     """The cluster in which the functions run, if known. See `kn_lambda.cluster`."""
-    token: str = ""
+    token: str = field(default="", repr=False)
     third_party: str = ""
     """Default tenant, for function names that do not include one."""
     stage: str = ""
     """The selected stage. It is empty for production. `origins` has it only if a stage was specified."""
     context: str = ""
     origins: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def tenant_flag(self) -> str:
+        """The value of `--tenant`. Unlike a default tenant, it also restricts lists."""
+        return self.third_party if self.origins.get("third_party") == "flag" else ""
 
 
 def config_file(env: Mapping[str, str]) -> Path:
@@ -87,7 +96,11 @@ def read_config(path: Path) -> dict[str, Any]:
 
     try:
         config = yaml.safe_load(textfiles.read(path)) or {}
-    except (yaml.YAMLError, textfiles.UnreadableText, OSError) as error:
+    except yaml.YAMLError as error:  # Its text quotes the line, which may contain a token.
+        mark = getattr(error, "problem_mark", None)
+        location = f" in line {mark.line + 1}" if mark else ""
+        raise CommandError(f"cannot read {path}: invalid YAML{location}", Exit.USAGE_ERROR) from None
+    except (textfiles.UnreadableText, OSError) as error:
         raise CommandError(f"cannot read {path}: {error}", Exit.USAGE_ERROR) from error
     if not isinstance(config, dict) or not isinstance(config.get("contexts", {}), dict):
         raise CommandError(f"{path}: `contexts` must map names to contexts", Exit.USAGE_ERROR)
@@ -134,16 +147,20 @@ def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> 
 
 
 def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
-    """Return the settings for a command in a folder. Raises CommandError."""
+    """Return the settings for a command in a folder. Raises CommandError.
+
+    A stage is selected only if `flags` has the key `stage`, which is None if the flag is omitted.
+    """
     name, context = resolve_context(flags, env)
-    stage = resolve_stage(flags, env, name, context)
+    stage = resolve_stage(flags, env, name, context) if "stage" in flags else ""
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
         ("environment", {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in _VARIABLES}),
+        ("environment", {"third_party": env.get("KN_LAMBDA_TENANT")}),
     ]
     if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))
-    elif not any(layer.get("server") for _, layer in layers):
+    elif not any(_read_value(layer, "server") for _, layer in layers):
         layers += _local_platform_layer(folder, env, name)
     return replace(_merge_layers(layers, name), stage=stage)
 
@@ -152,9 +169,10 @@ def resolve_stage(
     flags: Mapping[str, str | None], env: Mapping[str, str], context_name: str, context: Mapping[str, Any]
 ) -> str:
     """Return the selected stage, or an empty string for production. Raises CommandError."""
-    if (stage := flags.get("stage")) is not None:  # An unset shell variable must not select production.
+    # An empty value is an error, because an unset shell variable must not select production.
+    if (stage := flags.get("stage")) is not None:
         return parse_stage(stage, "--stage")
-    if stage := env.get("KN_LAMBDA_STAGE"):
+    if (stage := env.get("KN_LAMBDA_STAGE")) is not None:
         return parse_stage(stage, "KN_LAMBDA_STAGE")
     if context_name != LOCAL and context.get("stage"):
         return parse_stage(str(context["stage"]), f"context {context_name} of {config_file(env)}")
@@ -165,8 +183,13 @@ def parse_stage(name: str, origin: str) -> str:
     """Validate a stage name, and return it, or an empty string for production. Raises CommandError."""
     from components import naming, stages
 
+    if not name.strip():
+        raise CommandError(
+            f"invalid stage {name!r} in {origin}; name a stage, such as staging or {stages.PRODUCTION}",
+            Exit.USAGE_ERROR,
+        )
     if not stages.is_stage(name):
-        example = naming.sanitize(name, stages.MAX_STAGE_LENGTH) if name.strip() else "staging"
+        example = naming.sanitize(redact(name), stages.MAX_STAGE_LENGTH)
         raise CommandError(
             f"invalid stage {name!r} in {origin}; allowed: {stages.STAGE_ALLOWED}, such as {example}",
             Exit.USAGE_ERROR,
@@ -178,12 +201,18 @@ def _merge_layers(layers: list[tuple[str, Mapping[str, Any]]], context: str) -> 
     settings = Settings(context=context)
     for origin, layer in layers:
         for key in ("server", "kube", "token", "third_party", "stage"):
-            if layer.get(key) and not getattr(settings, key) and not (key == "kube" and settings.server):
-                changed: dict[str, Any] = {key: layer[key], "origins": {**settings.origins, key: origin}}
+            value = _read_value(layer, key)
+            if value and not getattr(settings, key) and not (key == "kube" and settings.server):
+                changed: dict[str, Any] = {key: value, "origins": {**settings.origins, key: origin}}
                 if key in ("server", "kube"):
                     changed["cluster"] = layer.get("kube") or {}
                 settings = replace(settings, **changed)
     return settings
+
+
+def _read_value(layer: Mapping[str, Any], key: str) -> Any:
+    value = layer.get(key)
+    return str(value).strip(_PADDING) if value and key in ("server", "token") else value
 
 
 def _local_platform_layer(
@@ -202,7 +231,7 @@ def _local_platform_layer(
             f"the local platform in {data}",
             {
                 "server": addresses.service,
-                "token": (data / TOKENS[context]).read_text().strip(),
+                "token": (data / TOKENS[context]).read_text(),
                 "third_party": _LOCAL_TENANT,
                 "kube": {"api": addresses.api, "kubeconfig": str(data / "kubeconfig")},
             },

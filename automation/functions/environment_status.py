@@ -115,7 +115,13 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         full_title = f"{texts.pluralize(count, 'event')} {title}"
         if count:
             conditions += [
-                Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
+                Condition(
+                    reason=Reason.DEAD_LETTERS,
+                    level=Level.ASKS,
+                    title=full_title,
+                    note="The count covers all tenants and stages.",
+                    remedies=(view,),
+                )
             ]
     return tuple(sorted(conditions, key=lambda condition: [*Level].index(condition.level)))
 

@@ -17,6 +17,7 @@ from kn_lambda.plans import show_plan
 from kn_lambda.responses import error_from_response
 from kn_lambda.run_formatting import RUN_CHARACTERS
 from kn_lambda.settings import Settings
+from kn_lambda.targets import announce_targets
 
 _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 """Prefixes of the platform's event types, whose subject is a function. Other types are custom."""
@@ -141,6 +142,7 @@ def send(args: Namespace, output: Output) -> int:
                 f"curl {service.url}/events{token} -H 'Content-Type: {CLOUDEVENT_MEDIA_TYPE}' -d {body}",
             )
             return Exit.DONE
+        announce_targets(service, args, _find_event_targets(cloud_event, is_custom=is_custom))
         response = service.send(cloud_event)
     reply = response.json()
     if args.plan and response.status < 400:
@@ -158,6 +160,16 @@ def send(args: Namespace, output: Output) -> int:
     elif reply.get("takers") and (correlation := response.headers.get("x-correlation-id")):
         output.info(f"  next: kn-lambda logs --correlation {sanitize(correlation)}")
     return Exit.WAITS if reply.get("status") == "parked" else Exit.DONE
+
+
+def _find_event_targets(cloud_event: Mapping[str, Any], *, is_custom: bool) -> list[str]:
+    """Return the tenant ID that an event names. A platform event may name it in its data."""
+    if is_custom:
+        return [cloud_event.get("thirdpartyid", "")]
+    match cloud_event["data"]:
+        case {"third_party_id": str(tenant_id)} | {"metadata": {"namespace": str(tenant_id)}}:
+            return [tenant_id]
+    return [cloud_event["subject"]] if "subject" in cloud_event else []
 
 
 def _tenant_of_events(settings: Settings) -> str:

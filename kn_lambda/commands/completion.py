@@ -211,10 +211,11 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
     words = list(previous)
     overrides = {
         flag: words[words.index(f"--{flag}") + 1]
-        for flag in ("context", "server", "stage")
+        for flag in ("context", "server", "stage", "tenant")
         if f"--{flag}" in words[:-1]
     }
-    with Service(resolve_settings(overrides, os.environ, Path.cwd())) as service:
+    flags = {"stage": None, "third_party": overrides.get("tenant"), **overrides}
+    with Service(resolve_settings(flags, os.environ, Path.cwd())) as service:
         if name == "letter":
             letters = service.get("/api/dlq/letters", count=100)["letters"]
             yield from ((item["id"][:12], f"{item['subject']}: {item['cause']}") for item in letters)

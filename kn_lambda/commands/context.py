@@ -135,9 +135,10 @@ def _load_config() -> dict[str, Any]:
 def _read_token() -> str:
     """Read the token from standard input, without echo on a terminal."""
     try:
-        return textfiles.decode(prompts.read_secret("token"), "standard input").partition("\n")[0].strip()
+        text = textfiles.decode(prompts.read_secret("token"), "standard input")
     except textfiles.UnreadableText as error:
         raise CommandError(str(error), Exit.USAGE_ERROR) from error
+    return text.strip().partition("\n")[0].strip()
 
 
 def _describe_cluster(context: dict[str, Any]) -> str:

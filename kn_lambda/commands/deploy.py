@@ -23,6 +23,7 @@ from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
 from kn_lambda.plans import notes_of, print_reply, send_change
 from kn_lambda.spec_variables import expand_secrets, reference_secret, variables_as_list, variables_of
+from kn_lambda.targets import announce_targets
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
@@ -38,7 +39,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
     """
     deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
     with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
-        name, data, excluded = prepare_deployment(args, service, output)
+        name, data, excluded = prepare_deployment(args, service, output, announce=not shared)
         data |= git.commit_of(args)
         with rollout.explain_interrupt(name), explain_rejection(_function_folder(args), _stage_of(name)):
             reply = send_change(service, EVENT_TYPE, data, args, name)
@@ -144,16 +145,8 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
 
 
 def _apply_tenant_flag(args: Namespace, name: str) -> str:
-    """Return the name with the tenant of `--tenant`, which overrides function.yaml. Raises CommandError."""
-    if not args.third_party:
-        return name
-    tenant, _, function = name.rpartition("/")
-    if args.name and tenant not in ("", args.third_party):
-        raise CommandError(
-            f"--name {name} has the tenant {tenant}, but --tenant is {args.third_party}; remove one of them",
-            Exit.USAGE_ERROR,
-        )
-    return f"{args.third_party}/{function}"
+    """Return the name with the tenant of `--tenant`, which overrides function.yaml."""
+    return f"{args.third_party}/{name.rpartition('/')[2]}" if args.third_party and not args.name else name
 
 
 def _time_to_live(args: Namespace, name: str) -> dict[str, int]:
@@ -278,10 +271,15 @@ def plan(args: Namespace, output: Output) -> int:
 
 
 def prepare_deployment(
-    args: Namespace, service: Service, output: Output
+    args: Namespace, service: Service, output: Output, *, announce: bool = True
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
-    """Upload the code. Return the function's name, the event data and the excluded files."""
+    """Upload the code. Return the function's name, the event data and the excluded files.
+
+    `announce` is false if the caller has already announced the target.
+    """
     name, data = build_event_data(args, service, output)
+    if announce:
+        announce_targets(service, args, [name])
     if "file" in data["layers"] and Path(args.folder).is_dir():
         for warning in find_warnings(Path(args.folder), _stage_of(name)):
             output.warn(warning)

@@ -18,6 +18,7 @@ from kn_lambda.commands.deploy import build_event_data, deploy, print_ready
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.function_names import find_function_folders
 from kn_lambda.output import Output, sanitize, summarize_names, table
+from kn_lambda.targets import announce_targets
 
 _SINGLE_FUNCTION_FLAGS: Final = ("name", "image", "id", "plan_id")
 """Flags that apply to a single function only."""
@@ -65,6 +66,7 @@ def deploy_folders(args: Namespace, output: Output) -> int:
     started_at = time.monotonic()
     with connect_service(args) as service:
         deployments = _create_deployments(_find_folders(args, output), args, service)
+        announce_targets(service, args, [deployment.name for deployment in deployments])
         try:
             for deployment in deployments:
                 with _isolate_errors(deployment, output):

@@ -1,22 +1,27 @@
 """`dlq ls|show|replay|purge`: manage the dead-letter queue."""
 
+import contextlib
 import json
 import time
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from automation.functions.texts import pluralize
 from kn_lambda.client import Service, build_path, connect_service
+from kn_lambda.conditions import Json
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import require_tenant
 from kn_lambda.output import Output, format_pairs, sanitize, table
 from kn_lambda.prompts import can_prompt, confirm
 from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
+from kn_lambda.targets import announce_targets, describe_target
 
 _PATH: Final = "/api/dlq"
 _MAX_BATCH: Final = 100
 """Maximum number of dead letters to list or replay in one request."""
 _MAX_PURGE_BATCH: Final = 1000
+_EVERYTHING: Final = "all tenants and stages that the token can access"
 
 
 def list_dead_letters(args: Namespace, output: Output) -> None:
@@ -25,9 +30,11 @@ def list_dead_letters(args: Namespace, output: Output) -> None:
         page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(service, args))
         runs = _print_dead_letters(service, page["letters"], output)
     if not page["letters"]:
-        output.info("no dead letters found")
+        output.info(f"no dead letters found{_describe_scope(service)}")
     elif page["total"] > len(page["letters"]):
-        output.info(f"showing {len(page['letters'])} of {page['total']} dead letters")
+        output.info(
+            f"showing {len(page['letters'])} of {page['total']} dead letters{_describe_scope(service)}"
+        )
     if runs:
         output.info(f"  next: kn-lambda runs show {runs[-1]}")
     output.info(
@@ -70,7 +77,7 @@ def show(args: Namespace, output: Output) -> None:
 
     with connect_service(args) as service:
         letter = service.get(
-            build_path("api", "dlq", "letters", _resolve_id(service, args)), **_queue_parameter(args)
+            build_path("api", "dlq", "letters", _find_letter(service, args)["id"]), **_queue_parameter(args)
         )
         run = views.run_of(letter)[:RUN_CHARACTERS]
         has_run = run and service.find(build_path("runs", run))
@@ -97,7 +104,7 @@ def replay(args: Namespace, output: Output) -> None:
     """Replay one dead letter, all of them, or those with a given cause. Prompts on a terminal."""
     _require_one_choice(args)
     with connect_service(args) as service:
-        letter_id = _resolve_id(service, args) if args.letter else ""
+        letter_id = _announce_selection(service, args, output)
         selection = _selection(service, args, letter_id)
         if args.plan:
             _print_dry_run(service, selection, "replayed", _MAX_BATCH, output)
@@ -125,7 +132,7 @@ def purge(args: Namespace, output: Output) -> None:
     """Delete one dead letter, all of them, or those with a given cause."""
     _require_one_choice(args)
     with connect_service(args) as service:
-        letter_id = _resolve_id(service, args) if args.letter else ""
+        letter_id = _announce_selection(service, args, output)
         selection = _selection(service, args, letter_id)
         if letter_id:
             service.get(build_path("api", "dlq", "letters", letter_id), **_queue_parameter(args))
@@ -135,6 +142,22 @@ def purge(args: Namespace, output: Output) -> None:
         request = _confirm_selection(service, selection, "delete {}", _MAX_PURGE_BATCH, args, output)
         result = service.post(f"{_PATH}/purge", {"confirm": True, **request})
     output.result(result, f"{result['purged']} deleted")
+
+
+def _announce_selection(service: Service, args: Namespace, output: Output) -> str:
+    """Name the tenants and stages that a command changes. Return the full ID if it has a dead letter's."""
+    from automation.dead_letters import views
+
+    if args.letter:
+        letter = _find_letter(service, args)
+        function = views.function_of(letter) if "type" in letter else ""
+        announce_targets(service, args, filter(None, [function]))
+        return str(letter["id"])
+    if tenant_id := _selected_tenant(service):
+        announce_targets(service, args, [tenant_id])
+    else:  # Unlike other commands, these ignore the default tenant and do not default to production.
+        output.warn(f"this command covers {_EVERYTHING}; to select one, use --tenant and --stage")
+    return ""
 
 
 def _print_dry_run(
@@ -156,7 +179,12 @@ def _confirm_selection(
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
         cause_suffix = f" with cause {args.cause}" if args.cause else ""
-        confirm(question.format(letters + cause_suffix), args, output)
+        scope = "" if args.letter else _describe_scope(service)
+        confirm(question.format(letters + cause_suffix) + scope, args, output)
+    if total > count:
+        output.warn(
+            f"one command handles only {count} of the {total} dead letters; run it again for the rest"
+        )
     # Exclude dead letters that arrived after the prompt.
     return {**selection, "count": max(count, 1), "minAge": f"{int(time.monotonic() - counted_at)}s"}
 
@@ -167,10 +195,45 @@ def _queue_parameter(args: Namespace) -> dict[str, str]:
 
 def _selection(service: Service, args: Namespace, letter_id: str = "") -> dict[str, str]:
     """Return the request fields that select dead letters. All stages share the queue."""
-    tenant_id = require_tenant(service.settings) if "stage" in service.settings.origins else ""
-    filters = {"letter": letter_id} if letter_id else {"cause": args.cause, "tenant": tenant_id}
+    filters = (
+        {"letter": letter_id} if letter_id else {"cause": args.cause, "tenant": _selected_tenant(service)}
+    )
     expression = ",".join(f"{key}={value}" for key, value in filters.items() if value)
     return {**_queue_parameter(args), **({"filter": expression} if expression else {})}
+
+
+def _selected_tenant(service: Service) -> str:
+    """Return the tenant ID that a stage or `--tenant` selects, or "" for all. Raises CommandError."""
+    settings = service.settings
+    return require_tenant(settings) if "stage" in settings.origins or settings.tenant_flag else ""
+
+
+def _describe_scope(service: Service) -> str:
+    tenant_id = _selected_tenant(service)
+    return f" in {describe_target(tenant_id) if tenant_id else _EVERYTHING}"
+
+
+def scope_conditions(service: Service, conditions: Iterable[Json]) -> Iterator[Json]:
+    """Yield an environment's conditions, with the counts of dead letters that `dlq ls` would list."""
+    for condition in conditions:
+        if condition.get("reason") != "DeadLetters":
+            yield condition
+            continue
+        is_poison = any("--poison" in remedy["command"] for remedy in condition["remedies"])
+        line = f"{condition['line']} (all tenants and stages)"
+        with contextlib.suppress(CommandError):  # The total is still worth showing.
+            if tenant_id := _selected_tenant(service):
+                selection = _selection(service, Namespace(cause="", poison=is_poison))
+                response = service.request(
+                    "GET", f"{_PATH}/letters", query={"count": 1, **selection}, repeatable=False
+                )
+                count, queue = response.json()["total"], "poison" if is_poison else "dead-letter"
+                line = (
+                    count
+                    and f"{pluralize(count, 'event')} in the {queue} queue ({describe_target(tenant_id)})"
+                )
+        if line:
+            yield {**condition, "line": line}
 
 
 def _require_one_choice(args: Namespace) -> None:
@@ -178,15 +241,15 @@ def _require_one_choice(args: Namespace) -> None:
         raise CommandError("specify either a dead letter ID or --cause, not both", Exit.USAGE_ERROR, "dlq ls")
 
 
-def _resolve_id(service: Service, args: Namespace) -> str:
-    """Return the full ID for an ID prefix. Raises CommandError if it is ambiguous."""
+def _find_letter(service: Service, args: Namespace) -> Json:
+    """Return the dead letter with an ID prefix, or only the ID. Raises CommandError if it is ambiguous."""
     prefix = args.letter
     query = {"filter": f"letter={prefix}*", **_queue_parameter(args)}
     letters = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **query)["letters"]
-    matches = sorted({str(letter["id"]) for letter in letters if letter["id"].startswith(prefix)})
+    matches = {letter["id"]: letter for letter in letters if letter["id"].startswith(prefix)}
     if len(matches) > 1:
         hint = "dlq ls --poison" if args.poison else "dlq ls"
         raise CommandError(
             f"ambiguous ID: {len(matches)} dead letters start with {prefix}", Exit.USAGE_ERROR, hint
         )
-    return matches[0] if matches else prefix
+    return next(iter(matches.values()), {"id": prefix})

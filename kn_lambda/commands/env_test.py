@@ -10,6 +10,7 @@ from kn_lambda.commands.smoke_test import SmokeTest
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
 from kn_lambda.output import TABLE, Output, sanitize
+from kn_lambda.targets import announce_targets
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,7 @@ def run_smoke_test(args: Namespace, output: Output) -> int:
     report = _Report(output)
     with connect_service(args) as service:
         test = SmokeTest(service, args.third_party, args.timeout, output)
+        announce_targets(service, args, [test.name])
         phases = {"connect": test.connect, "plan": test.plan}
         if not args.plan:
             phases |= {

@@ -9,6 +9,7 @@ from automation.functions import texts
 from components import stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.commands.dlq import scope_conditions
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of, qualify_tenant
 from kn_lambda.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
@@ -45,7 +46,8 @@ def list_functions(args: Namespace, output: Output) -> None:
         functions = list(islice(matching, limit))
         if next(matching, None):
             output.info(f"the list is truncated at {limit}; use --limit N to list more")
-        environment_conditions = conditions.environment_conditions(service) if output.format == TABLE else []
+        reported = conditions.environment_conditions(service) if output.format == TABLE else []
+        environment_conditions = list(scope_conditions(service, reported))
     if output.format == TABLE:  # List the functions that need attention first.
         functions.sort(
             key=lambda entry: _LEVEL_ORDER.get(

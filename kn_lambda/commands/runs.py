@@ -40,7 +40,8 @@ _INVOCATION_END_MARKER: Final = "the event was "
 
 def list_runs(args: Namespace, output: Output) -> None:
     """List runs, newest first: failed and recent invocations, Jobs and durable runs."""
-    folder_function = "" if args.name or args.everywhere or args.correlation else current_function_name()
+    is_selected = args.name or args.everywhere or args.correlation
+    folder_function = "" if is_selected else current_function_name(args.third_party or "")
     options = {"all": args.all and "true", "slowest": args.slow and "true", "text": args.grep}
     filters = {name: value for name, value in options.items() if value}
     with connect_service(args) as service:

@@ -46,7 +46,7 @@ def delete(args: Namespace, output: Output) -> int:
             "ls",
         )
     with connect_service(args) as service:
-        tenant = stages.owner_of(require_tenant(service.settings, flag=args.third_party or ""))
+        tenant = stages.owner_of(require_tenant(service.settings))
         path = build_path("stages", stages.join_tenant(tenant, name))
         response = service.request("DELETE", path, query={"dry_run": "true"}, accept=(HTTPStatus.NOT_FOUND,))
         if response.is_unsupported:

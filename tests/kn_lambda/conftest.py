@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda import client, file_changes, responses, restoration, rollout
+from kn_lambda import client, file_changes, responses, restoration, rollout, targets
 from kn_lambda.commands import build, env_restore
 from kn_lambda.settings import Settings
 from tests.kn_lambda.cli_helpers import Clock, isolate_home, run_command_line, serving, write_files
@@ -43,6 +43,8 @@ def listening():
 def server(listening, home, clock, monkeypatch):
     """The control plane that the environment names, with tenant `shop`. Waits take no time."""
     listening.seen, listening.answers, listening.handler = [], [], lambda request: None
+    # Scripts hold only a command's own requests. test_targets.py covers the lookups that precede them.
+    monkeypatch.setattr(targets, "_look_up", lambda *arguments, **query: {})
     monkeypatch.setenv("KN_LAMBDA_SERVER", listening.url)
     monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
     return listening

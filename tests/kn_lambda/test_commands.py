@@ -193,7 +193,7 @@ def missing(name):
         "--plan-id plan-1",
     ),
     ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_OUTPUT, "come from the platform"),
-    ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", ""),
+    ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", "target:"),
     ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_OUTPUT, "different user: kn-lambda approve plan-1\n"),
     ("delete a b --yes", [*[json_response(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
     (

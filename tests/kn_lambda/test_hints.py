@@ -3,11 +3,12 @@
 import ast
 import re
 import shlex
+from contextvars import copy_context
 
 from automation.functions.description import describe
 from kn_lambda import conditions
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
-from kn_lambda.hints import make_copyable
+from kn_lambda.hints import make_copyable, remember_invocation
 from tests.automation import factories
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
@@ -120,15 +121,58 @@ def test_hint_fills_in_known_values(place, line, found, said, cli, monkeypatch):
     ("'/my files/kn-lambda'", None, "kn-lambda --help", "'/my files/kn-lambda' --help"),
     (LOCAL_PROGRAM, None, "kn-lambda is in /bin/kn-lambda ls", "kn-lambda is in /bin/kn-lambda ls"),
     ("pytest", None, "kn-lambda ls", "kn-lambda ls"),
-    ("kn-lambda -c prd", None, "kn-lambda runs show 1", "kn-lambda runs show --context prd 1"),
-    ("kn-lambda --server=http://a", None, "kn-lambda get f", "kn-lambda get --server http://a f"),
-    ("kn-lambda -c prd", None, "kn-lambda init f", "kn-lambda init f"),
-    ("kn-lambda -c prd", None, "kn-lambda ls --context b", "kn-lambda ls --context b"),
 )
-def test_hint_keeps_program_path_and_context(typed, on_path, text, told, monkeypatch):
+def test_hint_keeps_program_path(typed, on_path, text, told, monkeypatch):
     monkeypatch.setattr("sys.argv", shlex.split(typed))
     monkeypatch.setattr("shutil.which", lambda name: on_path)
     assert make_copyable(text) == told
+
+
+def rewrite_hint(typed, hint):
+    context = copy_context()
+    context.run(remember_invocation, parse_command_line(typed))
+    return context.run(make_copyable, f"kn-lambda {hint}").removeprefix("kn-lambda ")
+
+
+@cases(
+    ("ls -cprd", "runs show 1", "runs show --context prd 1"),
+    ("ls --server=http://a", "get f", "get --server http://a f"),
+    ("ls -c prd --stage qa", "init f", "init f"),
+    ("ls -c prd --server http://a", "ls --context b", "ls --context b"),
+    ("ls --stage qa", "stage ls", "stage ls"),
+    ("ls --stage qa -c prd", "dev f", "dev --stage qa f"),
+    ("token create ci --stage qa --tenant acme", "ls", "ls"),
+    ("deploy --stage qa --yes --dry-run", "rollback f", "rollback --stage qa f"),
+    ("deploy --stage qa", "promote demo..qa/f", "promote --stage qa demo/f"),
+    ("runs show 1 --stage qa", "logs demo..pr-1/f", "logs --stage pr-1 demo/f"),
+    ("ls --stage qa", "ls, or: kn-lambda logs a..b/f", "ls --stage qa, or: kn-lambda logs --stage b a/f"),
+    ("ls --tenant acme", "dlq ls", "dlq ls --tenant acme"),
+    ("ls --tenant acme", "describe acme/f", "describe acme/f"),
+    ("deploy . --tenant acme", "deploy apps/f", "deploy --tenant acme apps/f"),
+    ("secret set acme..qa/f KEY", "deploy f", "deploy --stage qa --tenant acme f"),
+    ("dlq show 1 --poison", "dlq ls", "dlq ls --poison"),
+    ("promote f 10 --id e-1 --plan-id p --reason slow", "promote f", "promote --reason slow f"),
+    ("plan . --min 0 --expect-no-changes", "deploy f", "deploy --min 0 --dry-run f"),
+    (
+        "deploy . --env 'A=b c' --env B=1 --ttl 1d --plan --stage pr-7 -o json",
+        "deploy f",
+        "deploy --env 'A=b c' --env B=1 --ttl 1d --dry-run --stage pr-7 --output json f",
+    ),
+)
+def test_hint_keeps_flags(typed, hint, expected, home):
+    assert rewrite_hint(typed, hint) == expected
+
+
+def test_hint_keeps_the_stage_of_the_variable(home, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_STAGE", "qa")
+    assert rewrite_hint("ls", "deploy f") == "deploy --stage qa f"
+    assert rewrite_hint("ls --stage production", "deploy f") == "deploy --stage production f"
+
+
+def test_hint_for_a_parent_folder_keeps_the_preview_temporary(cli):
+    write_files(".", handlers("one/parser.py two/parser.py"), {"web/function.yaml": "spec: {}"})
+    err = cli("deploy . --stage pr-7 --ttl 1d", json_response(404)).err
+    assert err == containing("folders: one, two, web; …see: kn-lambda deploy --ttl 1d --stage pr-7 one\n")
 
 
 @cases(

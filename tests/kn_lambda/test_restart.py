@@ -121,7 +121,7 @@ def test_restart_sends_no_source_and_waits(platform, cli, server):
 @cases(
     ("hello", RESTARTED, rollout(failure="it crashes"), Exit.FAILED, "it crashes"),
     ("hello --timeout 5s", RESTARTED, rollout(), Exit.LATE, "not ready yet"),
-    ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, ""),
+    ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, "target: tenant shop"),
     ("hello", PARKED, {}, Exit.WAITS, "kn-lambda approve plan-1"),
     ("hello", OLD_SERVICE, {}, Exit.UNREACHABLE, "too old to restart functions…--env restarted_at="),
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),

@@ -121,13 +121,13 @@ STORED_AT = AT.format(0)
 DEAD_LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
 DEAD_LETTER |= {"cause": "runtime_error", "kept_at": STORED_AT, "data": '{"order": 17}'}
 DEAD_LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
-QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
+QUESTION = "replay 2 dead letters with cause timeout in all tenants and stages…? [y/N]"
 
 
 @cases(
     ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dlq ls", "", {}),
     ("purge abc --yes", None, Exit.USAGE_ERROR, "kn-lambda dlq ls", "", {}),
-    ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters: cannot ask for confirmation", "", {}),
+    ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters in all…: cannot ask for confirmation", "", {}),
     ("purge --plan", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
     ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
     ("replay --plan", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),

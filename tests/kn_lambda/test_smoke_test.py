@@ -18,9 +18,7 @@ def test_names_missing_permission(cli):
     )
 
 
-def test_hint_keeps_selected_server(cli, nobody, monkeypatch):
-    monkeypatch.setattr("sys.argv", ["kn-lambda", "env", "test", "--server", nobody])
-
+def test_hint_keeps_selected_server(cli, nobody):
     status, _, err = cli(f"env test --server {nobody}")
 
     assert (status, err) == (

@@ -151,6 +151,31 @@ def test_warns_about_a_near_miss_of_a_declared_stage(stage, suggestion, tmp_path
 
 
 @cases(
+    *(
+        (f"{key}: {{}}", "", f":2: stages.{key} does not apply to production")
+        for key in ("prod", "prd", "prod*")
+    ),
+    ("production*: {}", "", "stages.production* does not apply to production"),
+    ("default: {}", "qa", "stages.default applies only to a stage named default"),
+    ("qa: {env: }", "qa", ":2: stages.qa.env has no value, which removes the setting"),
+    ("q*: {env: {MODE: }}", "qa", "stages.q*.env.MODE has no value"),
+    ("production: {http: {tokenFrom: }}", "", "stages.production.http.tokenFrom has no value"),
+    ("qa: {secrets: [B, C]}", "qa", "stages.qa.secrets replaces the inherited list, so this stage loses A;"),
+    ("prod: {}, production: {}", "", ""),
+    ("pr-*: {}, '*': {}, preprod: {}", "", ""),
+    ("prod: {}", "prod", ""),
+    ("pr-*: {}", "prod", ""),
+    ("qa: {env: }", "staging", ""),
+    ("qa: {env: null, secrets: []}", "qa", ""),
+    ("qa: {secrets: [B], env: {A: null}}", "qa", ""),
+)
+def test_warns_about_entries_that_do_not_apply_or_remove_settings(entries, stage, warning, tmp_path):
+    text = f"spec: {{env: {{MODE: live}}, secrets: [A, B]}}\nstages: {{{entries}}}"
+    warnings = find_warnings(write_files(tmp_path, {"function.yaml": text}), stage)
+    assert warnings == ([containing(warning)] if warning else [])
+
+
+@cases(
     ("staging: {scaling: {maxReplicas: 2}, env: {A: 1, B: null}, secrets: [KEY]}", True),
     ("pr-*: {schedules: null, http: {tokenFrom: null}, rollout: {failures: {minCalls: 5}}}", True),
     ("staging: {runtime: {version: 3.12}}", True),

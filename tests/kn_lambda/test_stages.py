@@ -1,14 +1,12 @@
 """`--stage`, `--ttl` and the `stage` commands."""
 
 import json
-import sys
 
 from kn_lambda.client import connect_service
 from kn_lambda.commands.deploy import build_event_data
 from kn_lambda.errors import Exit
 from kn_lambda.flags import build_parser
 from kn_lambda.function_names import qualify_name
-from kn_lambda.hints import make_copyable
 from kn_lambda.output import Output
 from kn_lambda.settings import resolve_settings
 from tests.automation.tables import cases
@@ -54,7 +52,7 @@ def test_tenant_flag_overrides_function_yaml(line, name, here, cli):
 
 @cases(
     ("deploy --name shop/hello --tenant acme", "has the tenant shop, but --tenant is acme"),
-    ("invoke hello --tenant acme", "name a function as TENANT/NAME"),
+    ("invoke shop/hello --tenant acme", "has the tenant shop, but --tenant is acme"),
 )
 def test_explains_misplaced_tenant_flag(line, message, cli):
     assert cli(line) == (Exit.USAGE_ERROR, "", containing(message))
@@ -62,7 +60,7 @@ def test_explains_misplaced_tenant_flag(line, message, cli):
 
 def test_full_name_keeps_its_stage_unless_the_flag_contradicts_it(home):
     variables = {"HOME": str(home), "KN_LAMBDA_SERVER": "http://127.0.0.1:1", "KN_LAMBDA_STAGE": "qa"}
-    settings = resolve_settings({}, variables, home)
+    settings = resolve_settings({"stage": None}, variables, home)
 
     assert qualify_name("acme/hello", settings) == "acme..qa/hello"
     assert qualify_name("acme..pr-1/hello", settings) == "acme..pr-1/hello"
@@ -131,17 +129,6 @@ def test_delete_reports_a_missing_stage_and_a_pending_approval(cli):
     assert cli("stage delete pr-1 -y", NOT_FOUND).status == Exit.UNKNOWN
     assert cli("stage delete pr-1 -y --ignore-not-found", NOT_FOUND).status == Exit.DONE
     assert cli("stage delete pr-1 -y", json_response(**PREVIEW), pending).status == Exit.WAITS
-
-
-@cases(
-    ("kn-lambda logs hello", "kn-lambda logs --stage qa hello"),
-    ("kn-lambda logs shop..qa/hello", "kn-lambda logs shop..qa/hello"),
-    ("kn-lambda stage ls", "kn-lambda stage ls"),
-)
-def test_hints_stay_in_the_stage(hint, expected, monkeypatch):
-    monkeypatch.setattr(sys, "argv", ["python", "deploy", "--stage=qa"])
-
-    assert make_copyable(hint) == expected
 
 
 def test_correlated_logs_cover_all_stages_unless_one_is_specified(cli):

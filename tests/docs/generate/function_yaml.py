@@ -81,7 +81,12 @@ so `"*"` means all other stages.
 | A name in `env` or `secrets` | Takes the place of the same name in the other field. |
 
 Flags such as `--env` override the merged result. `deploy`, `plan` and `dev` warn about invalid values in the
-stages that are not selected. They also warn if the selected stage has no entry, but resembles one.
+stages that are not selected. They also warn about these likely mistakes in the selected stage:
+
+- It has no entry, but resembles one.
+- An entry such as `prod` or `default` looks as if it applied, but does not.
+- A key has no value. Write `null` to confirm that you want to remove the field.
+- `secrets` omits an inherited name. Set that name to `null` in `env` to confirm it.
 """
 
 

@@ -1,0 +1,82 @@
+"""Empty, misspelled and contradictory flags and variables never select a target silently."""
+
+from kn_lambda.errors import Exit
+from tests.automation.tables import cases
+from tests.kn_lambda.cli_helpers import containing, handlers, json_response, page, write_files
+
+DONE = json_response(status="done", message="done")
+DEPLOY = "deploy --image f:1 --no-wait"
+
+
+@cases("", " ", "Staging", "staging\n")
+def test_invalid_stage_variable_is_an_error_where_it_would_apply(value, cli, server, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_STAGE", value)
+    for line in (DEPLOY, "secret set hello KEY", "dlq purge --yes", "ls"):
+        assert cli(line)[::2] == (Exit.USAGE_ERROR, containing(f"invalid stage {value!r} in KN_LAMBDA_STAGE"))
+    assert server.seen == []
+    assert cli(f"{DEPLOY} --stage qa", DONE).status == Exit.DONE
+    assert cli("stage ls", json_response(stages=[])).status == Exit.DONE
+
+
+@cases(
+    *(
+        ({name: ""}, "", f"KN_LAMBDA_{name} is empty and is ignored")
+        for name in ("TENANT", "CONTEXT", "TOKEN")
+    ),
+    ({"TENANT": "acme"}, "", "KN_LAMBDA_TENANT is ignored, because KN_LAMBDA_THIRD_PARTY names another"),
+    ({"STAGES": "qa"}, "", "KN_LAMBDA_STAGES is ignored; did you mean KN_LAMBDA_STAGE?"),
+    ({"ENV": "qa"}, "", "KN_LAMBDA_ENV is ignored; did you mean KN_LAMBDA_STAGE?"),
+    ({"TENANT": "shop", "CLI_SOURCE": "x"}, "--reason ''", ""),
+    *(({}, f"{flag} ''", f"{flag} is empty") for flag in ("--context", "--server", "--plan-id", "--canary")),
+    ({}, "--name=", "--name is empty"),
+    ({}, "--force ''", "an argument is empty"),
+    ({}, "--context local", "KN_LAMBDA_SERVER takes precedence over --context local"),
+)
+def test_ignored_input_gets_a_warning(variables, flags, warning, cli, server, monkeypatch):
+    for name, value in variables.items():
+        monkeypatch.setenv(f"KN_LAMBDA_{name}", value)
+    status, _, err = cli(f"{DEPLOY} --quiet {flags}", DONE)
+    assert (status, err, server.seen[0].json()["subject"]) == (Exit.DONE, containing(warning), "shop/hello")
+
+
+def test_tenant_variable_overrides_the_context(cli, server, monkeypatch):
+    cli(f"context set eu --server {server.url} --tenant other")
+    monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
+    monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
+    assert cli(DEPLOY, DONE).err == "target: tenant acme, stage production\n"
+    assert "KN_LAMBDA_TENANT takes precedence over --context eu" in cli(f"{DEPLOY} -c eu", DONE).err
+
+
+@cases(
+    ("history hello", "/functions/acme/hello"),
+    ("history", "/functions/acme/hello"),
+    ("history acme..qa/hello", "/functions/acme..qa/hello"),
+    ("delete hello --stage qa", "/functions/acme..qa/hello"),
+    ("runs ls", "/runs?third_party_id=acme&parser_id=hello&limit=20"),
+    ("build ls", "/builds?third_party_id=acme&limit=20"),
+)
+def test_tenant_flag_overrides_the_variable_and_function_yaml(line, target, cli, server):
+    write_files(".", handlers("parser.py"), {"function.yaml": "metadata: {name: hello, namespace: shop}"})
+    cli(f"{line} --tenant acme", json_response(404))
+    assert server.seen[0].target == target
+
+
+def test_tenant_flag_restricts_pending_plans(cli):
+    details = {"parser_id": "f", "gates": [], "parked_at": None, "type": "t"}
+    plans = [details | {"plan_id": tenant, "third_party_id": tenant} for tenant in ("shop", "acme..qa")]
+    assert cli("approve --tenant acme -o name", page("plans", plans)).out == "acme..qa\n"
+
+
+@cases(
+    ("dlq purge --yes --tenant ''", "the tenant is empty; check for an unset shell variable\n"),
+    (
+        "delete a shop/b --tenant acme",
+        "shop/b has the tenant shop, but --tenant is acme; remove one of them\n",
+    ),
+    ("rollback shop..pr-7/api --stage production", "names the stage pr-7, but --stage is production"),
+    ("deploy --prod", "--prod; did you mean --stage production?\n"),
+    ("deploy --staging", "--staging; did you mean --stage"),
+    ("deploy --schedule", "unrecognized arguments: --schedule\n"),
+)
+def test_doubtful_flag_is_rejected(line, message, cli, server):
+    assert (*cli(line)[::2], server.seen) == (Exit.USAGE_ERROR, containing(message), [])
