@@ -71,7 +71,10 @@ async def test_lists_and_moves_compatible_runs(shop, runs):
     )
     await runs("move", "--plan")
     assert shop.on("a1") == 1
-    assert await runs("move") == ([FAILS], "moved to revision 2: 1 of 2 runs\n")
+    assert await runs("move") == (
+        [FAILS],
+        "target: tenant acme, stage production\nmoved to revision 2: 1 of 2 runs\n",
+    )
     assert (shop.on("a1"), shop.on("a2")) == (2, 1)
 
 
