@@ -380,7 +380,7 @@ async def test_command_waits_for_approval(gated, run):
 
     restart = json.loads(out)["restarts"][0]
     assert (status, restart["result"], "stored" in err) == (4, "pending_approval", False)
-    assert f"kn-lambda approve {restart['plan_id']}" in err
+    assert f"kn-lambda approve --tenant acme {restart['plan_id']}" in err
 
 
 async def test_import_restarts_each_function_once(world, run, tmp_path):
