@@ -16,6 +16,7 @@ from automation.background.log_collector import FunctionLogCollector
 from automation.background.task_failures import SharedTaskFailures
 from automation.builds.history import BuildQueries
 from automation.builds.revision_code import CodeArchive
+from automation.calls import delayed_events
 from automation.calls.custom_events import CustomEventRouter, contains_events
 from automation.calls.event_sources import EventSenders
 from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations, require_deployment
@@ -68,6 +69,7 @@ from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRejected
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import ProvenanceQueries
+from automation.requesters import requester
 from automation.runs import store as run_list
 from automation.runs import traces
 from automation.runs.dropped_records import DroppedRecords
@@ -155,7 +157,7 @@ class Automation:
         self.audit_log = audit_log.AuditLog(
             deps.objects,
             deps.outbox.audit_sink if deps.outbox else None,
-            partial(self.periodic_tasks.trigger, audit_log.TASK),
+            partial(self._start_task, audit_log.TASK),
             clock,
             system,
         )
@@ -169,7 +171,7 @@ class Automation:
             if deps.secret_storage
             else None
         )
-        continue_rotations = partial(self.periodic_tasks.trigger, secret_rotation.TASK)
+        continue_rotations = partial(self._start_task, secret_rotation.TASK)
         self._rotation = (
             SecretRotation(deps, self._secrets, self.audit_log, self.handle, continue_rotations)
             if self._secrets
@@ -183,7 +185,13 @@ class Automation:
         self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, system)
         event_ports = deps.broker, self.subscriptions, deps.triggers, deps.dead_letters
         senders = EventSenders(deps.function_list.find_by_name, system)
-        self.foreign_events = CustomEventRouter(self.subscribers, senders, *event_ports, system)
+        send_soon = partial(self._start_task, delayed_events.TASK)
+        self.delayed_events = delayed_events.DelayedEvents(
+            deps.objects, deps.task_cursor(delayed_events.TASK), send_soon, clock, system
+        )
+        self.foreign_events = CustomEventRouter(
+            self.subscribers, senders, self.delayed_events, *event_ports, system
+        )
         ports = deps.functions, deps.runs, deps.broker, settings, deps.objects
         self.durable_functions = durable = DurableFunctions(
             self.state, deps.function_list.find_by_name, *ports, system
@@ -274,7 +282,7 @@ class Automation:
 
     async def find_build_pod(self, name: str) -> Mapping[str, Any] | None:
         """Return a build's pod, or None if there is none of this name. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.builds.find_pod(name))
+        return await self._readers.run(lambda: self.deps.builds.find_pod(name), requester())
 
     def report_build(self, result: Message) -> None:
         """Report the result of a build whose monitor has not. Raises PlatformError."""
@@ -295,7 +303,7 @@ class Automation:
             if self.state(event.function).has_handled(event.meta):
                 self.deps.builds.report(result)
 
-        await self._readers.run(publish)
+        await self._readers.run(publish, requester())
 
     def end_trial(self, function: FunctionId, ended: TrialEnded) -> bool:
         """Record a replay test's verdict and wake the rollout watcher. Raises PlatformError."""
@@ -346,7 +354,7 @@ class Automation:
             settings = self.deps.settings
             if isinstance(event, ServiceDelete):
                 # Check the state, because the event may be late, a duplicate or pending approval.
-                state = await self._readers.run(lambda: self.state(event.function))
+                state = await self._readers.run(lambda: self.state(event.function), requester())
                 if state.is_gone:
                     await self.durable_runs.stop_all(event.function)
             build_started = isinstance(event, BuildRequest) and reply.status == replies.STARTED
@@ -360,7 +368,7 @@ class Automation:
 
     async def _start_job(self, event: JobStart) -> Reply:
         """Start a Job run. If the function has not enabled Jobs, only acknowledge the event."""
-        reply = await self._readers.run(lambda: self.job_runs.start(event))
+        reply = await self._readers.run(lambda: self.job_runs.start(event), requester())
         if reply is None:
             reason = f"Jobs are not enabled for {event.function}: add `jobs: {{}}` to its spec"
             return replace(
@@ -372,11 +380,11 @@ class Automation:
 
     async def cancel_run(self, run: Run, by: str) -> bool:
         """Cancel a Job run. Return False if it has ended. Raises PlatformError."""
-        return await self._readers.run(lambda: self.job_runs.cancel(run, by))
+        return await self._readers.run(lambda: self.job_runs.cancel(run, by), requester())
 
     async def retry_run(self, run: Run, by: str) -> None:
         """Start a Job run again. Raises PlatformError."""
-        await self._readers.run(lambda: self.job_runs.retry(run, by))
+        await self._readers.run(lambda: self.job_runs.retry(run, by), requester())
         self.periodic_tasks.trigger(RUNS)
 
     async def _publish(self, event: CustomEvent) -> Reply:
@@ -394,7 +402,7 @@ class Automation:
     async def _invoke(self, event: Invocation) -> Reply:
         is_scheduled = "schedule" in event.metadata and not event.waits
         if is_scheduled and (
-            job_reply := await self._readers.run(lambda: self.job_runs.start_scheduled(event))
+            job_reply := await self._readers.run(lambda: self.job_runs.start_scheduled(event), requester())
         ):
             self.periodic_tasks.trigger(RUNS)
             return job_reply
@@ -415,7 +423,7 @@ class Automation:
         """
         if self.deps.settings.environment == "local":
             return True
-        pods = await self._readers.run(lambda: self.deps.pod_logs.pods(None, address))
+        pods = await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(None, address), address)
         return any(
             FunctionId.from_labels(pod).third_party_id == third_party_id
             and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])
@@ -437,12 +445,17 @@ class Automation:
 
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
-        state = await self._readers.run(lambda: self.state(function))
+        state = await self._readers.run(lambda: self.state(function), requester(function.owner))
         return program.delivery_settings(state, require_deployment(state), self.deps.settings)
 
     async def start_durable_run(self, invocation: Invocation) -> Reply:
         """Start a durable run for an event that names the function. Raises PlatformError."""
         return await self._caller.start_durable_run(invocation)
+
+    def _start_task(self, name: str) -> None:
+        """Run a periodic task now, even if no request has started the tasks yet."""
+        self.periodic_tasks.start()
+        self.periodic_tasks.trigger(name)
 
     def _run_in_background(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Start a task that only `close` waits for."""
@@ -471,7 +484,9 @@ class Automation:
     async def probe_broker(self) -> str:
         """Send the Broker an event without subscribers. Return the error, or an empty string."""
         try:
-            await self._readers.run(lambda: self.deps.broker.send(cloudevents.probe_event(self.deps.system)))
+            await self._readers.run(
+                lambda: self.deps.broker.send(cloudevents.probe_event(self.deps.system)), requester()
+            )
         except (DependencyUnavailable, EventRejected) as error:
             return str(error)
         return ""
@@ -479,14 +494,14 @@ class Automation:
     async def probe_registry(self) -> str:
         """Return why the image registry is unavailable, or an empty string."""
         try:
-            await self._readers.run(self.deps.images.check)
+            await self._readers.run(self.deps.images.check, requester())
         except DependencyUnavailable as error:
             return str(error)
         return ""
 
     async def build_queue(self) -> BuildQueue:
         """Return all queued and running builds, cached for a few seconds. Raises DependencyUnavailable."""
-        return await self._readers.run(self.deps.build_queue.read)
+        return await self._readers.run(self.deps.build_queue.read, requester())
 
     async def describe(self, function: FunctionId) -> Mapping[str, Any] | None:
         """Return a function's recorded state as JSON, or None if it has none. Raises PlatformError."""
@@ -497,19 +512,21 @@ class Automation:
 
         Raises PlatformError.
         """
-        await self._readers.run(lambda: self.drift.check(function))
+        await self._readers.run(lambda: self.drift.check(function), requester())
         return await self.describe(function)
 
     async def plan_restoration(self, function: FunctionId) -> Restoration:
         """Plan how to restore a function whose objects or image are missing. Raises PlatformError."""
-        return await self._readers.run(lambda: self._restorer.plan(function))
+        return await self._readers.run(lambda: self._restorer.plan(function), requester())
 
     async def restore(self, function: FunctionId, meta: EventMeta, *, renew: bool = False) -> Restoration:
         """Restore a function and return what was done. A rebuild uses the envelope `meta`.
 
         `renew` applies the environment's current settings, even to a running function. Raises PlatformError.
         """
-        restoration = await self._readers.run(lambda: self._restorer.restore(function, renew=renew))
+        restoration = await self._readers.run(
+            lambda: self._restorer.restore(function, renew=renew), requester()
+        )
         if restoration.action is Action.BUILD:
             await self.handle(BuildStart.rebuild(meta, function, restoration.revision, restoration.why))
         elif restoration.action is Action.HEAL:
@@ -527,25 +544,27 @@ class Automation:
     async def read_tenant_usage(self, tenant: str) -> Mapping[str, Counter[str]]:
         """Return what a tenant, or each tenant, uses of its quotas. Raises PlatformError."""
         sources = self.deps.function_list, self.deps.build_queue, self.job_runs, self.deps.objects
-        return await self._readers.run(lambda: tenant_usage.read_usage(tenant, *sources))
+        return await self._readers.run(lambda: tenant_usage.read_usage(tenant, *sources), requester())
 
     async def list_invocations(self, query: run_list.Query, invocation_filter: RunFilter) -> run_list.Page:
         """Return one page of runs merged with the invocation history. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.invocation_history.page(query, invocation_filter))
+        return await self._readers.run(
+            lambda: self.deps.invocation_history.page(query, invocation_filter), requester()
+        )
 
     async def find_trace(self, run: Run) -> traces.Trace:
         """Return the runs that share a run's correlation ID and tenant. Raises PlatformError."""
         sources = self.deps.function_list, self.deps.runs, self.deps.invocation_history
-        return await self._readers.run(lambda: traces.find_trace(run, *sources))
+        return await self._readers.run(lambda: traces.find_trace(run, *sources), requester())
 
     async def count_dropped_records(self, query: run_list.Query) -> int:
         """Return how many invocation records were dropped in the last day. Raises PlatformError."""
-        return await self._readers.run(lambda: self.records.count_dropped(query))
+        return await self._readers.run(lambda: self.records.count_dropped(query), requester())
 
     async def find_invocation(self, id_prefix: str, *, with_data: bool) -> Run | None:
         """Return the recorded invocation with this ID prefix, or None. Raises PlatformError."""
         return await self._readers.run(
-            lambda: self.deps.invocation_history.find(id_prefix, with_data=with_data)
+            lambda: self.deps.invocation_history.find(id_prefix, with_data=with_data), requester()
         )
 
     async def replay_test_results(
@@ -553,32 +572,34 @@ class Automation:
     ) -> list[Mapping[str, Any]]:
         """Return the result of each invocation in a replay test. Raises PlatformError."""
         return await self._readers.run(
-            lambda: self.deps.invocation_history.report(function, trial, with_data=with_data)
+            lambda: self.deps.invocation_history.report(function, trial, with_data=with_data), requester()
         )
 
     async def find_masked(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:
         """Return the functions whose data needs the `data` permission everywhere. Raises Saturated."""
-        return await self._readers.run(lambda: find_masked(functions, self.state, self.deps.settings))
+        return await self._readers.run(
+            lambda: find_masked(functions, self.state, self.deps.settings), requester()
+        )
 
     async def list_plans(self, query: pending_plan_index.Query) -> pending_plan_index.Page:
         """Return one page of the plans that wait for approval. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.plans.page(query))
+        return await self._readers.run(lambda: self.deps.plans.page(query), requester())
 
     async def find_plan_tenants(self, plan_id: str) -> set[str]:
         """Return the tenants of the unexpired plans with an ID. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.plans.find_tenants(plan_id))
+        return await self._readers.run(lambda: self.deps.plans.find_tenants(plan_id), requester())
 
     async def plan_end_reason(self, plan_id: str) -> str:
         """Return why a plan was not applied, or an empty string if unknown. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.plans.end_reason(plan_id))
+        return await self._readers.run(lambda: self.deps.plans.end_reason(plan_id), requester())
 
     async def store_plan_event(self, plan_id: str, message: bytes) -> None:
         """Store the event of a plan that waits for approval. Raises DependencyUnavailable."""
-        await self._readers.run(lambda: self.deps.plans.store_event(plan_id, message))
+        await self._readers.run(lambda: self.deps.plans.store_event(plan_id, message), requester())
 
     async def read_plan_event(self, plan_id: str) -> bytes | None:
         """Return the stored event of a plan, or None. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.plans.read_event(plan_id))
+        return await self._readers.run(lambda: self.deps.plans.read_event(plan_id), requester())
 
     async def reject_plan(
         self, plan_id: str, outcome: ApprovalOutcome
@@ -590,7 +611,7 @@ class Automation:
             parked = self.deps.planner.reject(function, plan_id, outcome) if function else None
             return (function, parked) if function and parked else None
 
-        return await self._readers.run(reject)
+        return await self._readers.run(reject, requester())
 
     @property
     def calls(self) -> InvocationStatistics:
@@ -625,7 +646,7 @@ class Automation:
 
     async def find_secret_change(self, change_id: str) -> SecretChange | None:
         """Return a change of secrets that needed an approval or restarts. Raises PlatformError."""
-        return await self._readers.run(lambda: self.deps.secret_changes.find(change_id))
+        return await self._readers.run(lambda: self.deps.secret_changes.find(change_id), requester())
 
     async def ready(self) -> Mapping[str, str]:
         """Return `ok` or the problem for each dependency."""

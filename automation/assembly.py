@@ -14,6 +14,7 @@ module sets its interval. The tasks:
 - reject expired plans
 - delete expired stages
 - restart functions after a change of secrets, and restore the previous values if that fails
+- publish the returned events that were delayed
 - send the audit events of secrets and tokens
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
@@ -46,6 +47,7 @@ from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.task_failures import SHARE_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
+from automation.calls import delayed_events
 from automation.calls.custom_events import MAX_CONCURRENT_DELIVERIES
 from automation.calls.invoker import PROCESS_EXIT_POLL_SECONDS
 from automation.calls.job_runs import RUN_SECONDS, JobRunWatcher
@@ -303,6 +305,12 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         ),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
+        PeriodicTask(
+            delayed_events.TASK,
+            automation.foreign_events.publish_delayed,
+            delayed_events.IDLE_SECONDS,
+            automation.delayed_events.next_interval,
+        ),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
     if deps.secret_storage:

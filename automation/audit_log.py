@@ -19,6 +19,7 @@ from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRejected, GuardedSink
 from automation.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from components import naming, stages
 from kn_common.state_storage.system import System
@@ -79,17 +80,17 @@ class AuditLog:
             return
         now, owner = self._clock(), stages.owner_of(entry.tenant)
         key = f"{naming.AUDIT_EVENTS}{now:%Y%m%dT%H%M%S.%f}/{self._system.uuid()}"
-        await self._threads.run(lambda: self._store(key, entry, now, UNKNOWN), owner)
+        await self._threads.run(lambda: self._store(key, entry, now, UNKNOWN), requester(owner))
         try:
             yield
         except DependencyUnavailable:
             raise  # The request may have reached the dependency.
         except PlatformError:
             with contextlib.suppress(PlatformError):
-                await self._threads.run(lambda: self._objects.delete(key), owner)
+                await self._threads.run(lambda: self._objects.delete(key), requester(owner))
             raise
         with contextlib.suppress(PlatformError):  # The change is made, and its first event stands.
-            await self._threads.run(lambda: self._store(key, entry, now, APPLIED), owner)
+            await self._threads.run(lambda: self._store(key, entry, now, APPLIED), requester(owner))
         self._send_soon()
 
     def send_stored(self, should_stop: ShouldStop) -> int:

@@ -23,6 +23,7 @@ from automation.events.model import BuildStart, EventMeta, FunctionEvent, Functi
 from automation.functions import replies
 from automation.functions.transition import DUPLICATE_CACHE_SECONDS
 from automation.ports import NULL_TRACER, Tracer
+from automation.requesters import requester
 from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 
@@ -59,6 +60,8 @@ class _QueuedEvent:
     deliveries: list[EventMeta]
     """Attributes of the event and its duplicates, which may have arrived in different batches."""
     queued_ns: int
+    tenant: str
+    """Whose slots it uses. See `automation.requesters`."""
     supersedes: "list[_QueuedEvent]" = field(default_factory=list)
 
     def resolve(self, reply: Reply) -> None:
@@ -89,11 +92,11 @@ class EventQueues:
         self._handle = handle
         self._tracer = tracer
         self._limit = limit
-        self._pool = system.executor(2 * threads, "function")
         self._threads = threads
-        self._worker_slots = FairSemaphore[asyncio.Future[None]](2 * threads, system)
-        self._queue_slots = FairSemaphore[None](2 * limit, system)
-        self._duplicate_slots = FairSemaphore[None](2 * _DUPLICATES_PER_SLOT * limit, system)
+        self._worker_slots = FairSemaphore[asyncio.Future[None]](threads, system)
+        self._pool = system.executor(self._worker_slots.capacity, "function")
+        self._queue_slots = FairSemaphore[None](limit, system)
+        self._duplicate_slots = FairSemaphore[None](_DUPLICATES_PER_SLOT * limit, system)
         self._queues: dict[FunctionId, deque[_QueuedEvent]] = {}
         self._drains: set[asyncio.Task[None]] = set()
         self._pending: set[_QueuedEvent] = set()
@@ -125,32 +128,32 @@ class EventQueues:
             event
         ):
             original = None
-        if error := self._acquire_slot(event.function.owner, is_copy=original is not None):
+        tenant = requester(event.function.owner)
+        if error := self._acquire_slot(event, tenant, is_copy=original is not None):
             _block_later_events([event.meta], event.function, error)
             raise error
         if original is None:
-            return await asyncio.shield(self._enqueue(event).answer)
+            return await asyncio.shield(self._enqueue(event, tenant).answer)
         original.deliveries.append(event.meta)
         try:
             return replace(await asyncio.shield(original.answer), repeated=True)
         finally:
-            self._duplicate_slots.release(event.function.owner)
+            self._duplicate_slots.release(tenant)
 
-    def _acquire_slot(self, third_party: str, *, is_copy: bool) -> PlatformError | None:
+    def _acquire_slot(self, event: FunctionEvent, tenant: str, *, is_copy: bool) -> PlatformError | None:
         """Acquire a slot for an event or a duplicate. Return the error if that is not possible."""
         if self._closing:
             return DependencyUnavailable("the control plane is shutting down; resend the event")
         slots = self._duplicate_slots if is_copy else self._queue_slots
-        if slots.acquire(third_party):
+        if slots.acquire(tenant):
             return None
-        subject = (
-            f"{slots.slots_in_use(third_party)} {'repeated events' if is_copy else 'events'} of {third_party}"
-        )
+        kind = "repeated events" if is_copy else "events"
+        subject = f"{slots.slots_in_use(tenant)} {kind} of {event.function.owner}"
         return Saturated(f"{subject} are queued, which is the limit; retry later")
 
-    def _enqueue(self, event: FunctionEvent) -> _QueuedEvent:
+    def _enqueue(self, event: FunctionEvent, tenant: str) -> _QueuedEvent:
         loop, function = asyncio.get_running_loop(), event.function
-        item = _QueuedEvent(event, loop.create_future(), [event.meta], int(self._system.time() * 1e9))
+        item = _QueuedEvent(event, loop.create_future(), [event.meta], int(self._system.time() * 1e9), tenant)
         self._pending.add(item)
         self._latest[_key(event)] = item
         item.answer.add_done_callback(lambda _: self._release(item))
@@ -165,7 +168,7 @@ class EventQueues:
 
     def _release(self, item: _QueuedEvent) -> None:
         self._pending.discard(item)
-        self._queue_slots.release(item.event.function.owner)
+        self._queue_slots.release(item.tenant)
         if self._latest.get(_key(item.event)) is item:
             del self._latest[_key(item.event)]
 
@@ -183,13 +186,13 @@ class EventQueues:
     async def _drain(self, function: FunctionId, queue: deque[_QueuedEvent]) -> None:
         try:
             while queue:
-                slot_granted = asyncio.get_running_loop().create_future()
-                if not self._worker_slots.acquire_or_wait(function.owner, slot_granted):
+                tenant, slot_granted = queue[0].tenant, asyncio.get_running_loop().create_future()
+                if not self._worker_slots.acquire_or_wait(tenant, slot_granted):
                     await slot_granted
                 try:
                     await self._process(_pop_next(queue), queue)
                 finally:
-                    for _, waiter in self._worker_slots.release(function.owner):
+                    for _, waiter in self._worker_slots.release(tenant):
                         if not waiter.done():  # otherwise the control plane is shutting down
                             waiter.set_result(None)
         finally:

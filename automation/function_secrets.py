@@ -10,6 +10,7 @@ from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
+from automation.requesters import requester
 from automation.secret_values import Data
 from automation.threads import BoundedExecutor
 from components import naming, stages
@@ -78,13 +79,13 @@ class FunctionSecrets:
     async def inspect(self, function: FunctionId, describe: Callable[[Data], _T]) -> _T:
         """Return what `describe` finds in a function's Secret, such as its keys."""
         name = secret_name_of(function)
-        return await self._threads.run(lambda: describe(self._storage.read(name)), function.owner)
+        return await self._threads.run(lambda: describe(self._storage.read(name)), requester(function.owner))
 
     async def update(
         self, function: FunctionId, edit: Callable[[Data], Data], *, dry_run: bool = False
     ) -> None:
         """Edit a function's Secret with one of the functions in `secret_values`."""
-        await self._threads.run(lambda: self._update(function, edit, dry_run), function.owner)
+        await self._threads.run(lambda: self._update(function, edit, dry_run), requester(function.owner))
 
     async def delete_all(self, tenant_id: str, function_ids: Iterable[FunctionId] = ()) -> None:
         """Delete the shared Secret and the functions' Secrets of exactly this tenant ID. Idempotent.
@@ -93,7 +94,7 @@ class FunctionSecrets:
         functions. Functions of another tenant ID are ignored.
         """
         owners = [shared_owner(tenant_id), *function_ids]
-        await self._threads.run(lambda: self._delete_all(tenant_id, owners))
+        await self._threads.run(lambda: self._delete_all(tenant_id, owners), requester())
 
     def close(self) -> None:
         """Release threads. The storage stays open."""

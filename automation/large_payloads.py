@@ -16,9 +16,12 @@ import signal
 from collections.abc import Callable
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
+from functools import partial
 from typing import Final, ParamSpec, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
+from automation.requesters import requester
+from automation.threads import FairExecutor, FairSemaphore
 from kn_common.state_storage.system import REAL
 
 SHORT_BYTES: Final = 8 * 1024
@@ -27,8 +30,8 @@ SHORT_BYTES: Final = 8 * 1024
 LONG_BYTES: Final = 256 * 1024
 """Longer input has its own process, so that shorter input does not wait for it."""
 
-MAX_WAITING_BYTES: Final = 64 * 2**20
-"""Maximum size of the input that waits for one process. An idle process accepts any size."""
+MAX_WAITING_BYTES: Final = 32 * 2**20
+"""Maximum size of one tenant's input that waits for one process. An idle process accepts any size."""
 
 _GC_THRESHOLD: Final = 1_000_000
 """Container allocations between garbage collections. Decoded documents have no reference cycles."""
@@ -42,12 +45,7 @@ def admit(size_bytes: int) -> None:
 
     Callers check this before they start. `run` and `run_blocking` do not, so that started work is finished.
     """
-    process = _process_for(size_bytes)
-    if (
-        size_bytes > SHORT_BYTES
-        and process.waiting_bytes
-        and process.waiting_bytes + size_bytes > MAX_WAITING_BYTES
-    ):
+    if size_bytes > SHORT_BYTES and not _process_for(size_bytes).has_room(size_bytes):
         raise Saturated("too many large messages are queued for parsing; retry later")
 
 
@@ -90,29 +88,33 @@ class _Process:
     def __init__(self) -> None:
         self._pool: ProcessPoolExecutor | None = None
         self._lock = REAL.lock()
-        # A separate lock, because a pool runs callbacks while holding a lock that `submit` may wait for.
-        self._count_lock = REAL.lock()
-        self.waiting_bytes = 0
-        """Size of the waiting input."""
+        self._waiting_bytes = FairSemaphore[None](MAX_WAITING_BYTES)
+        self._turns = FairExecutor(1, "large payloads")
+        """The process takes calls in order, so a tenant may give it only one at a time."""
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Return whether the current tenant may add input of this size."""
+        return self._waiting_bytes.has_room(requester(), min(size_bytes, MAX_WAITING_BYTES))
 
     def submit(
         self, size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
     ) -> Future[_T]:
-        """Queue a function call."""
+        """Queue a function call for the current tenant."""
+        tenant = requester()
+        self._waiting_bytes.acquire(tenant, size_bytes, force=True)
+        future = self._turns.submit(partial(self._call, partial(function, *args, **kwargs)), tenant)
+        future.add_done_callback(lambda _: self._waiting_bytes.release(tenant, size_bytes))
+        return future
+
+    def _call(self, call: Callable[[], _T]) -> _T:
         with self._lock:
             try:
                 self._pool = self._pool or _start_pool()
-                future = self._pool.submit(function, *args, **kwargs)
+                future = self._pool.submit(call)
             except BrokenProcessPool:
                 self._pool = _start_pool()
-                future = self._pool.submit(function, *args, **kwargs)
-        self._count(size_bytes)
-        future.add_done_callback(lambda _: self._count(-size_bytes))
-        return future
-
-    def _count(self, size_bytes: int) -> None:
-        with self._count_lock:
-            self.waiting_bytes += size_bytes
+                future = self._pool.submit(call)
+        return future.result()
 
 
 _medium_process: Final = _Process()

@@ -29,6 +29,7 @@ from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
 from automation.ports import DeploymentEngine
 from automation.public_addresses import PublicAddresses
+from automation.requesters import requester
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver
 from automation.runs.outcomes import OutcomeQuery, RecentOutcomes
 from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
@@ -94,7 +95,7 @@ class LiveStatus:
 
     async def describe(self, function: FunctionId) -> Json | None:
         """Return a function's record as JSON with what it waits for, or None. Raises PlatformError."""
-        return await self._readers.run(lambda: self.describe_blocking(function))
+        return await self._readers.run(lambda: self.describe_blocking(function), requester())
 
     def describe_blocking(self, function: FunctionId) -> Json | None:
         """Like `describe`, but block the calling thread."""
@@ -158,7 +159,7 @@ class LiveStatus:
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
-        page = await self._readers.run(lambda: self._function_list.page(query))
+        page = await self._readers.run(lambda: self._function_list.page(query), requester())
         failures, awaiting_callback = await asyncio.gather(
             _or_default(self._runs.failures(), {}), _or_default(self._durable.awaiting_callback(), {})
         )
@@ -171,14 +172,16 @@ class LiveStatus:
         }
         ready = [name for name, summary in summaries.items() if summary["phase"] == Phase.READY]
         with contextlib.suppress(PlatformError, TimeoutError):
-            trigger_refresh = self._readers.run(partial(self._triggers.refresh, ready, MAX_INSPECTED))
+            trigger_refresh = self._readers.run(
+                partial(self._triggers.refresh, ready, MAX_INSPECTED), requester()
+            )
             await asyncio.wait_for(trigger_refresh, _TRIGGER_REFRESH_TIMEOUT_SECONDS)
         suspect, semaphore = self._triggers.unreachable, asyncio.Semaphore(_INSPECT_CONCURRENCY)
 
         async def inspect(name: FunctionId) -> None:
             async with semaphore:
                 if description := await _or_default(
-                    self._readers.run(partial(self._describe_without_address, name)), None
+                    self._readers.run(partial(self._describe_without_address, name), requester()), None
                 ):
                     function_failures = failures.get(name)
                     failed = await _or_default(self._runs.failed(function_failures), ())
@@ -211,7 +214,7 @@ class LiveStatus:
             if quota_usage.PUBLIC_INSTANCES_FIELD in summary
         }
         find = partial(self._addresses.find_problems, functions, self._clock())
-        return await _or_default(self._readers.run(find), {}) if functions else {}
+        return await _or_default(self._readers.run(find, requester()), {}) if functions else {}
 
     async def runs(self, runs: Sequence[Run], max_inspected: int = MAX_LIMIT) -> list[dict[str, Any]]:
         """Return runs as JSON. The first `max_inspected` running ones include what they wait for."""
@@ -221,7 +224,7 @@ class LiveStatus:
         )
         for run in (run for run in running if run.kind == JOB):
             if reason := await _or_default(
-                self._readers.run(partial(self._job_runs.pending_reason, run.entry.pod)), ""
+                self._readers.run(partial(self._job_runs.pending_reason, run.entry.pod), requester()), ""
             ):
                 progress[run.id] = {"state": WAITING, "obstacle": reason}
         return [{**run.as_json(), **progress.get(run.id, {})} for run in runs]
@@ -234,7 +237,7 @@ class LiveStatus:
             depths = counts.backlog() if counts else {}
             return {str(find_by_name(trigger) or trigger): events for trigger, events in depths.items()}
 
-        return await _or_default(self._readers.run(count), {})
+        return await _or_default(self._readers.run(count, requester()), {})
 
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
@@ -242,7 +245,9 @@ class LiveStatus:
         delivery = self._settings.delivery
         own = group_by_trigger(delivery.event_types, is_shared=delivery.eventing_shared_triggers)
         names = [naming.FOREIGN_EVENTS_TRIGGER, *own]
-        return await _or_default(self._readers.run(partial(self._triggers.find_unready, names)), [])
+        return await _or_default(
+            self._readers.run(partial(self._triggers.find_unready, names), requester()), []
+        )
 
     def close(self) -> None:
         """Stop accepting requests."""
@@ -268,12 +273,16 @@ class LiveStatus:
             has_more=failures is not None and failures.has_more,
             failures_error=failures_error,
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
-            undelivered=await _or_default(self._readers.run(lambda: self._delivery_problem(description)), "")
+            undelivered=await _or_default(
+                self._readers.run(lambda: self._delivery_problem(description), requester()), ""
+            )
             if check_triggers
             else "",
         )
         if is_trigger_missing(observed.undelivered):  # The rest of the function may be gone, too.
-            is_missing = self._readers.run(lambda: self._rollouts.services.service(function) is None)
+            is_missing = self._readers.run(
+                lambda: self._rollouts.services.service(function) is None, requester()
+            )
             observed = replace(observed, is_missing=await _or_default(is_missing, False))
         status = status_of(description, observed)
         if not may_advise_rollback(description, status.first(Reason.CALLS_FAILED)):

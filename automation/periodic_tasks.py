@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from types import TracebackType
 from typing import Final, Protocol, TypeVar
 
+from automation import requesters
 from automation.errors import PlatformError
 from automation.functions.serialization import UnreadableRecord
 from kn_common.state_storage.system import REAL, System
@@ -93,6 +94,7 @@ class PeriodicTask:
         Each task has its own thread, so a task that waits for a slow server does not block other tasks or
         `/ready`.
         """
+        requesters.act_as(requesters.PLATFORM)  # A tenant's request may have started the tasks.
         thread = system.executor(1, self.name)
         try:
             await self._run(thread, should_stop, system)

@@ -18,6 +18,7 @@ from automation.events.model import Event, FunctionId
 from automation.events.scan_policy import COMPLETE
 from automation.functions.state import Build, Deployment, FunctionState, ImageReuse
 from automation.ports import ByteStream, LiveLogs, ObjectStore
+from automation.requesters import requester
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
@@ -384,25 +385,30 @@ class ProvenanceQueries:
 
     async def of_revision(self, function: FunctionId, revision: int) -> Chain | None:
         """Return the chain of a revision, or None if it is not in the function's record."""
-        return await self._readers.run(lambda: revision_chain(self._get_state(function), revision))
+        return await self._readers.run(
+            lambda: revision_chain(self._get_state(function), revision), requester()
+        )
 
     async def by_digest(self, digest: str) -> list[Chain]:
         """Return revisions by the digest of their image or source, newest first. Raises ValueError."""
         return await self._readers.run(
-            lambda: self._read_chains(digest_prefix("image", digest), digest_prefix("source", digest))
+            lambda: self._read_chains(digest_prefix("image", digest), digest_prefix("source", digest)),
+            requester(),
         )
 
     async def by_event(self, event_id: str) -> list[Chain]:
         """Return revisions that an event requested or rolled out, newest first."""
-        return await self._readers.run(lambda: self._read_chains(event_prefix(event_id)))
+        return await self._readers.run(lambda: self._read_chains(event_prefix(event_id)), requester())
 
     async def attestation(self, build: Entry) -> bytes | None:
         """Return the stored attestation of a build, or None if there is none."""
-        return await self._readers.run(lambda: self._objects.get(_artifact_key("attestations", build)))
+        return await self._readers.run(
+            lambda: self._objects.get(_artifact_key("attestations", build)), requester()
+        )
 
     async def sbom(self, build: Entry) -> bytes | None:
         """Return the stored SBOM of a build's image, or None if there is none."""
-        return await self._readers.run(lambda: self._objects.get(_artifact_key("sboms", build)))
+        return await self._readers.run(lambda: self._objects.get(_artifact_key("sboms", build)), requester())
 
     def close(self) -> None:
         """Stop accepting queries."""

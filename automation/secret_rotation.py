@@ -23,6 +23,7 @@ from automation.functions import approval_policy, rollouts
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.conditions import Reason
 from automation.periodic_tasks import Isolated, ShouldStop
+from automation.requesters import requester
 from automation.secret_changes import (
     IN_PROGRESS,
     SET,
@@ -212,7 +213,7 @@ class SecretRotation:
                 if change and change.status is Status.PARKED and (not keys or {*keys} & {*change.keys}):
                     self._store.replace(change, replace(change, status=Status.SUPERSEDED))
 
-        await self._threads.run(supersede, stages.owner_of(prefix.partition("/")[0]))
+        await self._threads.run(supersede, requester(prefix.partition("/")[0]))
 
     async def _record(self, old: SecretChange | None, new: SecretChange, action: str) -> None:
         """Store a decision with its audit event. The periodic task acts on it, if nothing else does."""
@@ -231,7 +232,7 @@ class SecretRotation:
                 return not should_stop() and await self._continue(marker)
             return False
 
-        markers = await self._threads.run(lambda: list(self._store.list_open()))
+        markers = await self._threads.run(lambda: list(self._store.list_open()), requester())
         count = sum(await _map(continue_change, markers))
         self._is_busy = count > 0
         return count
@@ -330,7 +331,7 @@ class SecretRotation:
         return replace(restart, result=Result.FAILED if failure else Result.READY, message=failure)
 
     async def _run(self, function: FunctionId, call: Callable[[], _Result]) -> _Result:
-        return await self._threads.run(call, function.owner)
+        return await self._threads.run(call, requester(function.owner))
 
 
 def restart_event(change: SecretChange, function: FunctionId, *, dry_run: bool = False) -> FunctionRestart:

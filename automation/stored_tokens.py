@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from components import stages
 from kn_common.state_storage.system import REAL, System
@@ -98,7 +99,7 @@ class StoredTokens:
 
     async def read_all(self) -> Mapping[str, StoredToken]:
         """Return the current tokens by ID. Raises PlatformError."""
-        records, _ = await self._threads.run(self._read_records)
+        records, _ = await self._threads.run(self._read_records, requester())
         tokens = {}
         for token_id, record in records.items():
             # An unknown field may be a restriction of a later release, so such a token is not accepted.
@@ -142,7 +143,7 @@ class StoredTokens:
                     return
             raise StackBusy("other requests are changing the tokens; retry shortly")
 
-        await self._threads.run(update)
+        await self._threads.run(update, requester())
 
     def _read_records(self) -> tuple[dict[str, Any], str]:
         document, version = self._storage.read()

@@ -1,26 +1,39 @@
-"""Thread pools and slots that tenants share fairly, and thread-safe counters."""
+"""Slots and threads that tenants share fairly, and thread-safe counters.
+
+`FairSemaphore` has the only rule for sharing. Thread pools, queues, memory and rates are built on it. Its
+`tenant` is a name from `automation.requesters`.
+"""
 
 import asyncio
+import contextlib
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable
-from typing import Final, Generic, TypeVar
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from concurrent.futures import Future
+from typing import Any, Final, Generic, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
+from automation.requesters import is_operator
 from kn_common.state_storage.system import REAL, System
 
-# Slots for the work of tenants. Each tenant gets at most half of the free slots, so it cannot block others.
-
 _Key = TypeVar("_Key", bound=Hashable)
+_T = TypeVar("_T")
 
 
 class FairSemaphore(Generic[_Key]):
-    """A semaphore that hands released slots directly to waiters. Thread-safe."""
+    """A semaphore that hands released slots directly to waiters. Thread-safe.
 
-    def __init__(self, slots: int, system: System = REAL) -> None:
-        self._slots = slots
+    It has twice `share` slots, and a tenant gets one only while it holds fewer than are free. A tenant on its
+    own therefore gets `share` slots, and always leaves as many for the others. The operator also has a
+    quarter of a share that nobody else can use.
+    """
+
+    def __init__(self, share: int, system: System = REAL) -> None:
+        self._slots = 2 * share
+        self._reserved = max(1, share // 4)
         self._in_use = Counter[str]()
+        self._total = self._operator_total = 0
         self._waiting: dict[str, dict[_Key, None]] = {}
-        """Waiters by tenant, in arrival order."""
+        """Waiters by tenant, in arrival order. The tenant that was served last is at the end."""
         self._lock = system.lock()
 
     def __contains__(self, waiter: _Key) -> bool:
@@ -28,48 +41,85 @@ class FairSemaphore(Generic[_Key]):
         with self._lock:
             return any(waiter in group for group in self._waiting.values())
 
+    @property
+    def capacity(self) -> int:
+        """The largest number of slots that can be in use."""
+        return self._slots + self._reserved
+
     def slots_in_use(self, tenant: str) -> int:
         """Return how many slots a tenant holds."""
         with self._lock:
             return self._in_use[tenant]
 
-    def acquire(self, third_party: str) -> bool:
-        """Take a slot, if one is available."""
+    def has_room(self, tenant: str, count: int = 1) -> bool:
+        """Return whether `acquire` would succeed."""
         with self._lock:
-            return self._try_acquire(third_party)
+            return self._has_room(tenant, count)
+
+    def acquire(self, tenant: str, count: int = 1, *, force: bool = False) -> bool:
+        """Take slots if they are available. `force` counts work that has been accepted already."""
+        with self._lock:
+            if not (force or self._has_room(tenant, count)):
+                return False
+            self._add(tenant, count)
+            return True
 
     def acquire_or_wait(self, tenant: str, waiter: _Key) -> bool:
         """Take a slot if one is available. Otherwise queue the waiter, and `release` admits it later."""
         with self._lock:
-            if self._try_acquire(tenant):
+            if self._has_room(tenant, 1):
+                self._add(tenant, 1)
                 return True
             self._waiting.setdefault(tenant, {})[waiter] = None
             return False
 
-    def release(self, third_party: str) -> list[tuple[str, _Key]]:
-        """Release a slot. Return the waiters that now hold one, as (tenant, waiter) pairs."""
+    def release(self, tenant: str, count: int = 1) -> list[tuple[str, _Key]]:
+        """Release slots. Return the waiters that now hold one, as (tenant, waiter) pairs."""
         with self._lock:
-            self._in_use[third_party] -= 1
-            if not self._in_use[third_party]:
-                del self._in_use[third_party]
+            self._add(tenant, -count)
             admitted = []
-            while self._waiting:
-                next_tenant = min(self._waiting, key=self._in_use.__getitem__)
-                if not self._try_acquire(next_tenant):
-                    break
-                group = self._waiting[next_tenant]
+            while eligible := [name for name in self._waiting if self._has_room(name, 1)]:
+                next_tenant = min(eligible, key=self._in_use.__getitem__)
+                group = self._waiting.pop(next_tenant)
                 waiter = next(iter(group))
                 del group[waiter]
-                if not group:
-                    del self._waiting[next_tenant]
+                if group:
+                    self._waiting[next_tenant] = group
+                self._add(next_tenant, 1)
                 admitted.append((next_tenant, waiter))
             return admitted
 
-    def _try_acquire(self, tenant: str) -> bool:
-        if self._in_use[tenant] >= self._slots - self._in_use.total():
-            return False
-        self._in_use[tenant] += 1
-        return True
+    def remove_waiters(self) -> list[_Key]:
+        """Empty the queue, and return its waiters."""
+        with self._lock:
+            waiting, self._waiting = self._waiting, {}
+            return [waiter for group in waiting.values() for waiter in group]
+
+    def require(self, tenant: str, what: str) -> None:
+        """Take a slot, or raise Saturated. `what` describes the held ones, such as `log streams are open`."""
+        if not self.acquire(tenant):
+            raise Saturated(f"{self.slots_in_use(tenant)} {what}, which is the limit; retry later")
+
+    @contextlib.contextmanager
+    def hold(self, tenant: str, what: str) -> Iterator[None]:
+        """Hold a slot for a block, if the semaphore has no waiters. See `require`."""
+        self.require(tenant, what)
+        try:
+            yield
+        finally:
+            self.release(tenant)
+
+    def _has_room(self, tenant: str, count: int) -> bool:
+        if self._in_use[tenant] + count <= self._slots - self._total:
+            return True
+        return is_operator(tenant) and self._operator_total + count <= self._reserved
+
+    def _add(self, tenant: str, count: int) -> None:
+        self._total += count
+        self._operator_total += count if is_operator(tenant) else 0
+        self._in_use[tenant] += count
+        if not self._in_use[tenant]:
+            del self._in_use[tenant]
 
 
 class ThreadSafeCounter(Generic[_Key]):
@@ -90,23 +140,60 @@ class ThreadSafeCounter(Generic[_Key]):
             return dict(self._counts)
 
 
-# Threads for slow queries, so that readers do not delay other work.
-
 READER_THREADS: Final = 4
-"""Calls that run in parallel."""
+"""Calls of one tenant that run in parallel."""
 
 MAX_WAITING: Final = 64
 """Maximum number of running and queued calls per tenant. Further calls are rejected."""
 
 _SHUTDOWN_MESSAGE: Final = "the control plane is shutting down; retry the request"
-_T = TypeVar("_T")
+_Call = tuple[Callable[[], Any], Future[Any]]
+
+
+class FairExecutor:
+    """Runs blocking calls in threads, of which a tenant gets at most `threads`. Thread-safe."""
+
+    def __init__(self, threads: int, name: str, system: System = REAL) -> None:
+        self._slots = FairSemaphore[_Call](threads, system)
+        self._pool = system.executor(self._slots.capacity, name)
+
+    def submit(self, call: Callable[[], _T], tenant: str) -> Future[_T]:
+        """Queue a call. Its future is cancelled if the executor closes first."""
+        waiter: _Call = call, Future()
+        if self._slots.acquire_or_wait(tenant, waiter):
+            self._start([(tenant, waiter)])
+        return waiter[1]
+
+    def close(self) -> None:
+        """Cancel queued calls, and all later ones."""
+        self._pool.shutdown(wait=False)
+        for _, future in self._slots.remove_waiters():
+            future.cancel()
+
+    def _start(self, admitted: list[tuple[str, _Call]]) -> None:
+        for tenant, (call, future) in admitted:
+            try:
+                self._pool.submit(self._run, tenant, call, future)
+            except RuntimeError:  # The executor is closed.
+                future.cancel()
+                admitted += self._slots.release(tenant)
+
+    def _run(self, tenant: str, call: Callable[[], _T], future: Future[_T]) -> None:
+        try:
+            if future.set_running_or_notify_cancel():
+                future.set_result(call())
+        except BaseException as error:
+            future.set_exception(error)
+            if not isinstance(error, Exception):
+                raise
+        finally:
+            self._start(self._slots.release(tenant))
 
 
 class BoundedExecutor:
-    """Runs blocking calls in a few threads, with a bounded queue. Use it from one event loop only.
+    """Runs blocking calls for coroutines, and rejects those of a tenant that has `limit` in progress.
 
-    `limit` applies per tenant. The total for all tenants is at most twice the limit. `what` describes the
-    running calls in the error message.
+    `what` describes these calls in the error message.
     """
 
     def __init__(
@@ -116,23 +203,19 @@ class BoundedExecutor:
         what: str = "read requests are in progress",
         system: System = REAL,
     ) -> None:
-        self._pool = system.executor(threads, "reader")
-        self._limit = limit
+        self._threads = FairExecutor(threads, "reader", system)
         self._description = what
-        self._slots = FairSemaphore[None](2 * limit, system)
+        self._accepted = FairSemaphore[None](limit, system)
         self._is_closed = False
 
-    async def run(self, call: Callable[[], _T], tenant: str = "") -> _T:
+    def has_room(self, tenant: str, count: int) -> bool:
+        """Return whether a tenant could add this many calls."""
+        return self._accepted.has_room(tenant, count)
+
+    async def run(self, call: Callable[[], _T], tenant: str) -> _T:
         """Return the call's result. Raises Saturated if too many calls wait, and any error of the call."""
-        if not self._slots.acquire(tenant):
-            count = self._slots.slots_in_use(tenant)
-            raise Saturated(f"{count} {self._description}, which is the limit; retry later")
-        try:
-            future = self._pool.submit(call)
-        except RuntimeError as error:
-            self._slots.release(tenant)
-            raise DependencyUnavailable(_SHUTDOWN_MESSAGE) from error
-        result = asyncio.wrap_future(future)
+        self._accepted.require(tenant, self._description)
+        result = asyncio.wrap_future(self._threads.submit(call, tenant))
         result.add_done_callback(lambda future: self._on_done(future, tenant))
         try:
             return await asyncio.shield(result)
@@ -147,10 +230,10 @@ class BoundedExecutor:
     def close(self) -> None:
         """Cancel queued calls and stop accepting new ones."""
         self._is_closed = True
-        self._pool.shutdown(wait=False, cancel_futures=True)
+        self._threads.close()
 
     def _on_done(self, future: asyncio.Future[_T], tenant: str) -> None:
         # A thread keeps running after its caller is cancelled, so the call counts until it finishes.
-        self._slots.release(tenant)
+        self._accepted.release(tenant)
         if not future.cancelled():
             future.exception()

@@ -14,6 +14,7 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.ports import NULL_TRACER, Tracer
+from automation.threads import FairSemaphore
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import EventAuthenticator, RequestAuthenticator
 from service.build_results import BuildResultEndpoint
@@ -32,7 +33,7 @@ from service.publish_endpoint import PublishEndpoint
 from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
-from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
+from service.request_body import MAX_IN_FLIGHT_BYTES, read_body
 from service.rest import (
     builds,
     code,
@@ -78,6 +79,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
     metrics, health = Metrics(lambda: automation.stats), Health(check)
     event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
+    automation.delayed_events.allowance = event_quota.charge_available
     service = ServiceDependencies(
         settings=settings,
         automation=automation,
@@ -90,7 +92,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             read_body,
             limit_bytes=settings.max_body_bytes,
             timeout_seconds=settings.body_timeout_seconds,
-            arriving=InFlightBodies(MAX_IN_FLIGHT_BYTES),
+            arriving=FairSemaphore(MAX_IN_FLIGHT_BYTES),
         ),
     )
     tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)

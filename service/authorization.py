@@ -5,6 +5,7 @@ depends on what the event does and not on its name. Every component that accepts
 module: the event routes, the REST API, the console, the dead-letter service and AWS's Invoke.
 """
 
+import contextlib
 import time
 from dataclasses import replace
 from functools import partial
@@ -13,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 from starlette.requests import Request
 from starlette.types import Scope
 
+from automation import requesters
+from automation.errors import PlatformError
 from automation.events.job_limits import JobChanges
 from automation.events.model import (
     BuildCancel,
@@ -189,14 +192,21 @@ class RequestAuthenticator:
     async def admit(self, request: Request, policy: RoutePolicy) -> Recheck | None:
         """Check the permission that a route requires. Raises Unauthorized, AccessDenied or RateLimited."""
         if policy.requirement in (EVENT_SENDER, BROKER_ONLY):
-            await self._tokens.load(request.headers.get("authorization"))  # For `EventAuthenticator`.
+            await self._identify_sender(request.headers.get("authorization"))
         if policy.requirement not in RIGHTS:
             return None
         holder = await self._authenticate(request, policy)
         request.state.holder = holder
         request.state.context.set_sender(holder.sender, holder.tenant)
-        self._rate.admit()
+        self._rate.admit(requesters.requester())
         return partial(self._recheck, request, policy)
+
+    async def _identify_sender(self, authorization: str | None) -> None:
+        """Let a token's tenant pay for reading its event. `EventAuthenticator` admits it afterwards."""
+        await self._tokens.load(authorization)
+        if self._tokens.is_configured and is_bearer(authorization):
+            with contextlib.suppress(PlatformError):
+                requesters.act_as(requesters.of_credential(self._tokens.check(authorization).tenant))
 
     async def _recheck(self, request: Request, policy: RoutePolicy) -> None:
         if (await self._authenticate(request, policy)).tenant != request.state.holder.tenant:

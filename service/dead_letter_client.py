@@ -24,6 +24,7 @@ from automation.dead_letters.views import MAX_COUNT
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.requesters import requester
 from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
 from components.event_paths import FUNCTION_DELIVERY_PATH
@@ -100,7 +101,7 @@ class DeadLetterGateway:
             CORRELATION_HEADER: request.state.context.correlation_id,
             PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
-        response = await self._readers.run(lambda: client.forward(method, target, headers, body))
+        response = await self._readers.run(lambda: client.forward(method, target, headers, body), requester())
         has_purged = response.status == 200 and unquote(urlsplit(target).path) == _PURGE
         if has_purged and (run_ids := json.loads(response.body).get("run_ids")):
             await self._dismiss_runs(run_ids, request.state.holder.name)
@@ -127,7 +128,7 @@ class DeadLetterGateway:
             body = json.dumps({"place": queue, "confirm": True, "count": MAX_COUNT}).encode()
             purge = partial(self._client.forward, "POST", _PURGE, headers, body)
             while True:
-                response = await self._readers.run(purge)
+                response = await self._readers.run(purge, requester())
                 if response.status != 200:
                     error = StackBusy if response.status == 409 else DependencyUnavailable
                     raise error(
@@ -140,7 +141,7 @@ class DeadLetterGateway:
     async def probe(self, path: str) -> bytes:
         """Return the body of an unauthenticated path of the dead-letter service. Raises PlatformError."""
         client = self._require_client()
-        return (await self._readers.run(lambda: client.forward("GET", path, {}, b""))).body
+        return (await self._readers.run(lambda: client.forward("GET", path, {}, b""), requester())).body
 
     async def _dismiss_runs(self, ids: Sequence[str], by: str) -> None:
         """Dismiss the runs of purged dead letters. The purge has succeeded, so an error is only logged."""

@@ -16,6 +16,7 @@ from automation.consumer.http_client import HttpClient
 from automation.dead_letters.model import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.requesters import act_as, requester
 from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
@@ -55,6 +56,7 @@ class DeliveryEndpoint:
 
     async def _deliver(self, request: Request) -> Response:
         function = function_from_path(request)
+        act_as(requester(function.owner))
         url = self._service.automation.deps.settings.url_of(function.name)
         headers = {
             name: value

@@ -30,6 +30,7 @@ from automation.events.http_binding import HOLDS_EVENTS, media_type
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import NEWER
+from automation.requesters import act_as, requester
 from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import start_source
 from service import strict_json
@@ -207,7 +208,9 @@ class EventEndpoints:
         self._authenticator.admit(request, body, INVOKE_PERMISSION)
         # In binary mode only the headers are parsed, so the body size does not matter.
         length = len(body) if "ce-type" not in request.headers else 0
-        return body, await large_payloads.run(length, parse_dead_letter, request.headers.items(), body)
+        message = await large_payloads.run(length, parse_dead_letter, request.headers.items(), body)
+        act_as(requester(tenant_of(message.attributes)))
+        return body, message
 
     def _report_withheld(self, attributes: Mapping[str, str], subscribers: Sequence[FunctionId]) -> None:
         """Count and log an event whose sender may have omitted the tenant."""
@@ -233,6 +236,7 @@ class EventEndpoints:
                 f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"
             )
+        act_as(requester(tenant))
         # Any web page can make a browser send other content types, and the local platform cannot distinguish
         # such a request from a function's.
         if media_type(request.headers.get("content-type", "")) != "application/json":

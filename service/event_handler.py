@@ -30,6 +30,7 @@ from automation.functions import replies
 from automation.functions.approval_policy import PARKED
 from automation.functions.replies import ACCEPTED
 from automation.ports import NULL_TRACER, Span, Tracer
+from automation.requesters import acting_as, requester
 from components import stages
 from service.authorization import authorize_event
 from service.cloudevents import (
@@ -206,9 +207,9 @@ class CloudEventHandler:
             # A build's monitor uses its tenant's source. A burst of events there must not block the build
             # result.
             if not isinstance(event, BuildComplete | BuildFailed):
-                self._limits.admit_event(meta.source, dedup_key)
+                self._limits.admit_event(requester(), meta.source, dedup_key)
             if isinstance(event, BuildRequest):
-                self._limits.admit_build(event.function.owner, dedup_key)
+                self._limits.admit_build(requester(event.function.owner), dedup_key)
         except RateLimited as error:
             self._metrics.rate_limited.labels(error.limit).inc()
             if meta.batch and event.function:
@@ -218,7 +219,8 @@ class CloudEventHandler:
 
     async def _dispatch(self, event: Event) -> Reply:
         """Pass an event to automation, and wait until the request's timeout. Raises PlatformError."""
-        task = asyncio.create_task(self._automation.handle(event))
+        with acting_as(requester(_tenant_of(event))):
+            task = asyncio.create_task(self._automation.handle(event))
         seconds = self._settings.request_timeout_seconds
         self._running.add(task)
         task.add_done_callback(self._running.discard)
@@ -341,12 +343,14 @@ def _charged_tenant(scope: str, events: Iterable[Event | InvalidEvent]) -> str:
     """Return the tenant ID that pays for a credential's events: a stage if all of them are for stages."""
     tenant_id = scope
     for event in events:
-        if isinstance(event, CustomEvent):
-            tenant_id = tenant_of(event.attributes)
-        elif not isinstance(event, InvalidEvent) and event.function:
-            tenant_id = event.function.third_party_id
-        else:
-            return scope
+        tenant_id = "" if isinstance(event, InvalidEvent) else _tenant_of(event)
         if not (stages.stage_of(tenant_id) and stages.includes(scope, tenant_id)):
             return scope
     return tenant_id
+
+
+def _tenant_of(event: Event) -> str:
+    """Return the tenant ID that an event concerns, or an empty string."""
+    if isinstance(event, CustomEvent):
+        return tenant_of(event.attributes)
+    return event.function.third_party_id if event.function else ""

@@ -1,5 +1,7 @@
 """The quota `eventsPerSecond`, for events from a tenant's credentials and from its functions.
 
+Events that a handler returns count too. They wait instead of being rejected.
+
 Each replica counts only the events that it receives. Duplicates count again, because a sender chooses its
 event IDs. An event of a stage must fit next to all events of its tenant, but one of production only next
 to production's.
@@ -50,6 +52,12 @@ class _Allowance:
             self.production.level += count if is_production else 0
         return wait
 
+    def room(self, rate: Rate, now: float, size: int, *, is_production: bool) -> int:
+        """Return how many events fit before the level reaches `size`."""
+        bucket = self.production if is_production else self.total
+        bucket.wait(rate, now)
+        return max(0, int(size - bucket.level))
+
 
 @dataclass
 class _Account:
@@ -85,6 +93,19 @@ class EventQuota:
         if int(now) not in account.counts:
             account.counts = {**_recent(account.counts, now), int(now): 0}
         account.counts[int(now)] += count
+
+    def charge_available(self, tenant_id: str, count: int, *, leaves_room: bool) -> int:
+        """Charge as many events as fit now, and return their number. See `delayed_events.Allowance`."""
+        tenant, stage = stages.split_tenant(tenant_id)
+        if tenant and (limit := self._quotas().limit(tenant, Quota.EVENTS_PER_SECOND)):
+            allowance = touch(self._accounts, tenant, _Account()).events
+            size = (limit + 1) // 2 if leaves_room else limit
+            count = min(
+                count, allowance.room(Rate(limit, limit), self._clock(), size, is_production=not stage)
+            )
+        if tenant and count:
+            self.charge(tenant_id, count)
+        return count
 
     def rates(self) -> dict[str, float]:
         """Return the events per second that this replica has recently accepted, by tenant."""

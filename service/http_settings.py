@@ -94,7 +94,7 @@ class HttpSettings:
     source_rate: Rate = UNLIMITED
     """SOURCE_RATE and SOURCE_BURST: rate limit of each `source`'s events, per process."""
     read_rate: Rate
-    """READ_RATE and READ_BURST: rate limit of REST requests, for all clients together."""
+    """READ_RATE and READ_BURST: rate limit of one tenant's REST requests. All together get twice that."""
     shutdown_grace_seconds: float
     """SHUTDOWN_GRACE_SECONDS: the time from SIGTERM to exit.
 

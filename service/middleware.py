@@ -7,6 +7,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from itertools import product
 from typing import Final, TypeVar
 
@@ -21,6 +22,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
+from automation import requesters
 from automation.errors import PlatformError
 from automation.events.http_binding import TRACE
 from automation.events.trace_context import CORRELATION_HEADER
@@ -128,7 +130,8 @@ class ErrorMiddleware:
         exchange = _Exchange(scope, receive, send)
         token = current_request.set(exchange.context)
         try:
-            await self._app(scope, exchange.receive, exchange.send)
+            with requesters.acting_as(requesters.ANONYMOUS), ExitStack() as scope["cleanup"]:
+                await self._app(scope, exchange.receive, exchange.send)
         except ClientDisconnect:
             pass  # The client has disconnected.
         except PlatformError as error:

@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from automation import large_payloads
 from automation.calls.function_events import check_event, parsing_cost
+from automation.requesters import act_as
 from automation.runs.pods import Peer
 from components.event_paths import PUBLISH_PATH
 from service.client_address import client_address, mesh_service_account
@@ -39,11 +40,12 @@ class PublishEndpoint:
                 f"{peer.address} is not a pod of {function}; only a running function can publish here, under "
                 "its own name; other clients send events to the event API"
             )
+        act_as(function.owner)
         headers, body = dict(request.headers), await self._service.read(request, limit_bytes=MAX_BYTES)
         cost = parsing_cost(headers, body)
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
         self._service.event_quota.charge(function.third_party_id)
-        await automation.foreign_events.publish_checked(event, function.owner)
+        await automation.foreign_events.publish_checked(event)
         request.scope["minor"] = True
         return Response(status_code=202, headers=self._service.health.connection_headers)

@@ -7,13 +7,15 @@ instead of letting it wait in the queue.
 
 import math
 import time
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from automation.errors import Saturated
 from automation.events.field_readers import format_value
+from automation.requesters import OPERATOR, is_operator
+from automation.threads import FairSemaphore
 
 MAX_KEYS: Final = 10_000
 """Maximum number of tenant or source buckets, and of remembered events.
@@ -105,17 +107,30 @@ class Bucket:
 
 
 class ReadRate:
-    """Limits the combined REST request rate of all clients. `clock` returns monotonic seconds."""
+    """Limits each tenant's REST requests. `clock` returns monotonic seconds. Not thread-safe.
+
+    A request holds one of its tenant's `burst` slots for as long as the rate needs to serve that many.
+    """
 
     def __init__(self, rate: Rate, clock: Callable[[], float]) -> None:
         self._rate = rate
         self._clock = clock
-        self._bucket = Bucket()
+        self._slots = FairSemaphore[None](rate.burst)
+        self._held = deque[tuple[float, str]]()
+        """When each slot is released, and its tenant."""
 
-    def admit(self) -> None:
+    def admit(self, tenant: str) -> None:
         """Count one request, or raise RateLimited without counting it."""
-        if wait := self._bucket.take(self._rate, self._clock()):
-            raise RateLimited(READ, self._rate, wait, "all clients")
+        if not self._rate.per_second:
+            return
+        now = self._clock()
+        while self._held and self._held[0][0] <= now + _ROUNDING:
+            self._slots.release(self._held.popleft()[1])
+        if not self._slots.acquire(tenant):
+            released_at = next((at for at, holder in self._held if holder == tenant), self._held[0][0])
+            subject = "the tokens without a tenant" if is_operator(tenant) else f"tenant {tenant}"
+            raise RateLimited(READ, self._rate, released_at - now, subject)
+        self._held.append((now + self._rate.burst / self._rate.per_second, tenant))
 
 
 class RateLimits:
@@ -129,32 +144,33 @@ class RateLimits:
         self._source = source
         self._clock = clock
         self._total_bucket = Bucket()
-        self._tenant_buckets, self._sources = OrderedDict[str, Bucket](), OrderedDict[str, Bucket]()
+        self._tenant_buckets = OrderedDict[str, Bucket]()
+        self._sources = OrderedDict[tuple[str, str], Bucket]()
         self._admitted, self._received = OrderedDict[int, None](), OrderedDict[int, None]()
         """Events are stored as hashes, because their identifiers can be kilobytes long."""
 
-    def admit_event(self, source: str, event: Hashable = None) -> None:
+    def admit_event(self, tenant: str, source: str, event: Hashable = None) -> None:
         """Count one event of a source, unless it was counted recently.
 
-        Raises RateLimited without counting it.
+        Senders choose their source, so each tenant has its own count. Raises RateLimited without counting it.
         """
         if not self._source.per_second or (event is not None and hash(event) in self._received):
             return
-        if wait := touch(self._sources, source, Bucket()).take(self._source, self._clock()):
+        if wait := touch(self._sources, (tenant, source), Bucket()).take(self._source, self._clock()):
             raise RateLimited(SOURCE, self._source, wait, f"source {format_value(source)}")
         if event is not None:
             touch(self._received, hash(event), None)
 
-    def admit_build(self, third_party_id: str, event: Hashable = None) -> None:
+    def admit_build(self, tenant: str, event: Hashable = None) -> None:
         """Count one build of a tenant, unless its event was counted recently.
 
         Raises RateLimited without counting it.
         """
         if event is not None and hash(event) in self._admitted:
             return
-        now, bucket = self._clock(), touch(self._tenant_buckets, third_party_id, Bucket())
+        now, bucket = self._clock(), touch(self._tenant_buckets, tenant, Bucket())
         if wait := bucket.wait(self._per_tenant, now):
-            raise RateLimited(TENANT, self._per_tenant, wait, f"tenant {third_party_id}")
+            raise RateLimited(TENANT, self._per_tenant, wait, f"tenant {tenant.removeprefix(OPERATOR)}")
         if wait := self._total_bucket.wait(self._total, now):
             raise RateLimited(TOTAL, self._total, wait, "all tenants")
         bucket.level += 1

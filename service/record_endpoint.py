@@ -16,6 +16,7 @@ from starlette.responses import Response
 from automation.errors import Saturated
 from automation.events.field_readers import format_value
 from automation.events.model import FunctionId
+from automation.requesters import act_as
 from automation.runs import batches
 from automation.runs.pods import Peer, Pod
 from components.manifests import invocation_records
@@ -76,6 +77,7 @@ class RecordEndpoint:
     async def _receive(self, request: Request) -> Response:
         request.scope["minor"] = True
         sender = await self._identify(request)
+        act_as(sender.function.owner)
         tenant = touch(self._tenants, sender.function.owner, Bucket())
         now = time.monotonic()
         if sender.usage.wait(POD_RATE, now) or tenant.wait(TENANT_RATE, now):

@@ -13,7 +13,7 @@ import contextlib
 import json
 import logging
 from collections.abc import AsyncIterator
-from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Final
 
 from starlette.requests import Request
@@ -23,6 +23,8 @@ from automation.adapters.http.dead_letters import HttpDeadLetterSink
 from automation.dead_letters.model import add_failure_attributes, failure_attributes, is_retryable_status
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.outbox import EventRejected
+from automation.requesters import requester
+from automation.threads import FairExecutor
 from service.logs import fields
 from service.route_policy import BROKER_ONLY
 
@@ -42,7 +44,7 @@ class RejectedEvents:
 
     def __init__(self, sink_url: str) -> None:
         self._sink = HttpDeadLetterSink(sink_url, connections=_MAX_CONCURRENT) if sink_url else None
-        self._threads = ThreadPoolExecutor(_MAX_CONCURRENT, thread_name_prefix="refused")
+        self._threads = FairExecutor(_MAX_CONCURRENT, "refused")
 
     @contextlib.asynccontextmanager
     async def dead_letter_on_error(self, request: Request, body: bytes) -> AsyncIterator[None]:
@@ -78,7 +80,9 @@ class RejectedEvents:
         except InvalidEvent:
             return
         try:
-            await asyncio.get_running_loop().run_in_executor(self._threads, self._sink.store, *dead_letter)
+            await asyncio.wrap_future(
+                self._threads.submit(partial(self._sink.store, *dead_letter), requester())
+            )
         except EventRejected as sink_error:
             logger.error(
                 "failed to store a rejected event", extra=fields(error=f"the sink returned {sink_error}")
@@ -86,6 +90,6 @@ class RejectedEvents:
 
     def close(self) -> None:
         """Release threads and connections."""
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._threads.close()
         if self._sink:
             self._sink.close()

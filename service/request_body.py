@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-import math
 import zlib
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any, Final
@@ -13,6 +11,8 @@ from starlette.requests import Request
 from starlette.types import Receive
 
 from automation.errors import InvalidEvent, Saturated
+from automation.requesters import ANONYMOUS, requester
+from automation.threads import FairSemaphore
 from service.errors import BodyTimeout, PayloadTooLarge, UnknownEncoding
 from service.strict_json import InvalidJson, loads
 
@@ -47,35 +47,12 @@ _OBJECT_SECONDS: Final = 10.0
 """Size limit and timeout of a small JSON object."""
 
 
-class InFlightBodies:
-    """Limits the memory of the request bodies that are being read, per port.
-
-    Anonymous clients on one port therefore cannot block the Broker's events on another.
-    """
-
-    def __init__(self, max_bytes: float) -> None:
-        self._max_bytes = max_bytes
-        self._bytes: Counter[int | None] = Counter()
-
-    def add(self, chunk: int, body: int, port: int | None) -> None:
-        """Count a chunk of a body that is now `body` bytes long.
-
-        Raises Saturated if the limit is exceeded, unless the body is small.
-        """
-        self._bytes[port] += chunk
-        if self._bytes[port] > self._max_bytes and body > SMALL_BODY_BYTES:
-            raise Saturated("too many large request bodies are being received; retry later")
-
-    def remove(self, body: int, port: int | None) -> None:
-        """Release the bytes of a body that is complete or was aborted."""
-        self._bytes[port] -= body
-
-
 async def read_body(
-    request: Request, *, limit_bytes: int, timeout_seconds: float, arriving: InFlightBodies | None = None
+    request: Request, *, limit_bytes: int, timeout_seconds: float, arriving: FairSemaphore[None] | None = None
 ) -> bytes:
     """Return the decompressed body. A Content-Length above the limit is rejected immediately.
 
+    `arriving` has the memory for bodies that are being read, in bytes.
     Raises UnknownEncoding, InvalidEvent, PayloadTooLarge, BodyTimeout, Saturated, or Starlette's
     ClientDisconnect.
     """
@@ -89,7 +66,7 @@ async def read_body(
         raise _too_large(limit_bytes)
     try:
         async with asyncio.timeout(timeout_seconds):
-            body = await _read_limited(request, limit_bytes, arriving or InFlightBodies(math.inf))
+            body = await _read_limited(request, limit_bytes, arriving)
     except TimeoutError:
         raise BodyTimeout(
             f"the body did not arrive within {timeout_seconds:g} seconds; retry the request"
@@ -111,18 +88,24 @@ def _decompress(body: bytes, limit_bytes: int) -> bytes:
     return data
 
 
-async def _read_limited(request: Request, limit_bytes: int, in_flight: InFlightBodies) -> bytes:
-    body = bytearray()
-    _, port = request.scope.get("server") or ("", None)  # `server` is optional in ASGI.
+async def _read_limited(request: Request, limit_bytes: int, memory: FairSemaphore[None] | None) -> bytes:
+    """Read a body, and count it while it arrives. A small one is accepted even if the memory is full."""
+    body, tenant = bytearray(), requester()
+    if tenant == ANONYMOUS:  # Clients on one port must not block the Broker's events on another.
+        _, port = request.scope.get("server") or ("", None)  # `server` is optional in ASGI.
+        tenant += str(port)
     try:
         async for chunk in request.stream():
+            is_small = len(body) + len(chunk) <= SMALL_BODY_BYTES
+            if memory and not memory.acquire(tenant, len(chunk), force=is_small):
+                raise Saturated("too many large request bodies are being received; retry later")
             body += chunk
-            in_flight.add(len(chunk), len(body), port)
             if len(body) > limit_bytes:
                 raise _too_large(limit_bytes)
         return bytes(body)
     finally:
-        in_flight.remove(len(body), port)
+        if memory:
+            memory.release(tenant, len(body))
 
 
 def has_body(headers: Mapping[str, str]) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from urllib.parse import unquote
 
+from automation import requesters
 from automation.errors import Fault, PlatformError
 from automation.events.field_readers import header_text
 from automation.events.http_binding import TRACE
@@ -64,8 +65,9 @@ class RequestContext:
         return {name: getattr(self, name) for name in ("correlation_id", "traceparent", "tracestate")}
 
     def set_sender(self, sender: Sender, tenant: str) -> None:
-        """Set the holder of the request's token, and the token's tenant."""
+        """Set the holder of the request's token, and the token's tenant, for which the rest counts."""
         self.sender, self.tenant, self.reads = sender, tenant, True
+        requesters.act_as(requesters.of_credential(tenant))
         self.log.update(user=sender.name or None)
 
     def use_attributes(self, attributes: Mapping[str, Any]) -> None:

@@ -1,5 +1,7 @@
 """Builds Starlette routes from endpoints, and enforces their route policies."""
 
+import asyncio
+import contextlib
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -12,8 +14,10 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Scope
 
+from automation import requesters
 from automation.durable.capability_keys import redact_keys
-from automation.errors import PlatformError
+from automation.errors import PlatformError, Saturated
+from automation.threads import FairSemaphore
 from service.errors import AccessDenied, NotFound
 from service.route_policy import ANONYMOUS, Port, RoutePolicy
 from service.tenant_scope import enforce_scope
@@ -32,6 +36,9 @@ _Content = TypeVar("_Content")
 RECHECK_AFTER_SECONDS: Final = 1.0
 """Authorization is rechecked if a response takes longer than this, because the token may have been revoked.
 """
+MAX_TENANT_REQUESTS: Final = 512
+"""Requests that a tenant's credentials can have in progress, including long polls and streams."""
+REJECTION_PAUSE_SECONDS: Final = 0.25
 
 
 class MissingRoutePolicy(Exception):
@@ -88,10 +95,13 @@ def build_routes(
     policies_by_route = defaultdict[tuple[str, str], list[RoutePolicy]](list)
     for policy in policies:
         policies_by_route[policy.method, policy.path].append(policy)
+    in_progress = FairSemaphore[None](MAX_TENANT_REQUESTS)
     return [
         Route(
             endpoint.path,
-            _enforce_policy(policies_by_route[endpoint.method, endpoint.path], endpoint, admit, ports),
+            _enforce_policy(
+                policies_by_route[endpoint.method, endpoint.path], endpoint, admit, ports, in_progress
+            ),
             methods=[endpoint.method],
         )
         for endpoint in endpoints
@@ -99,7 +109,11 @@ def build_routes(
 
 
 def _enforce_policy(
-    policies: Sequence[RoutePolicy], endpoint: Endpoint, admit: Admit | None, ports: Ports
+    policies: Sequence[RoutePolicy],
+    endpoint: Endpoint,
+    admit: Admit | None,
+    ports: Ports,
+    in_progress: FairSemaphore[None],
 ) -> Handle:
     """Wrap an endpoint with the checks of its route policy."""
     if not policies:
@@ -123,9 +137,11 @@ def _enforce_policy(
             raise _wrong_port_error(port_roles)
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         started_at = time.monotonic()
-        recheck = await admit(request, policy) if admit else None
-        enforce_scope(request)
-        response = await endpoint.handle(request)
+        async with _slowing_rejections():
+            recheck = await admit(request, policy) if admit else None
+            enforce_scope(request)
+            _count_request(request, in_progress)
+            response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = redact_run_secrets(holder, response)
         if recheck and policy.method == "GET" and time.monotonic() - started_at > RECHECK_AFTER_SECONDS:
@@ -135,6 +151,26 @@ def _enforce_policy(
         return response
 
     return handle
+
+
+def _count_request(request: Request, in_progress: FairSemaphore[None]) -> None:
+    """Count a tenant's request until its response is sent. Raises Saturated."""
+    tenant = requesters.requester()
+    if requesters.is_tenant(tenant):
+        request.scope["cleanup"].enter_context(in_progress.hold(tenant, "requests are in progress"))
+    elif requesters.is_operator(tenant):
+        requesters.act_as(requesters.requester(request.path_params.get("third_party_id", "")))
+
+
+@contextlib.asynccontextmanager
+async def _slowing_rejections() -> AsyncIterator[None]:
+    """Delay a tenant's 429. A client that retries at once would otherwise take the CPU from all others."""
+    try:
+        yield
+    except Saturated:
+        if requesters.is_tenant(requesters.requester()):
+            await asyncio.sleep(REJECTION_PAUSE_SECONDS)
+        raise
 
 
 def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:

@@ -11,6 +11,8 @@ import socket
 import ssl
 import sys
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from types import FrameType
 from typing import Any, Final, TypeVar
 
@@ -18,6 +20,8 @@ import uvicorn
 from starlette.applications import Starlette
 from uvicorn.config import STARTUP_FAILURE
 
+from automation.requesters import requester
+from automation.threads import FairExecutor
 from service import VERSION, logs
 from service.connections import HEAD_SECONDS, Connection
 from service.health import Health
@@ -35,6 +39,8 @@ _KEEP_ALIVE_SECONDS: Final = 120
 Otherwise they would send requests on connections that are being closed, and return 502.
 """
 EXIT_INVALID_SETTINGS: Final = 2
+_DEFAULT_THREADS: Final = 8
+_T = TypeVar("_T")
 _Settings = TypeVar("_Settings", bound=ProgramSettings)
 
 logger = logging.getLogger(__name__)
@@ -124,6 +130,7 @@ class Server(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         """Start listening, and log the addresses."""
         self._loop = asyncio.get_running_loop()
+        self._loop.set_default_executor(_FairDefaultExecutor())
         await super().startup(sockets)
         settings = self._settings
         if settings.tls and self._certificate:
@@ -169,6 +176,18 @@ class Server(uvicorn.Server):
         logger.info("draining")
         seconds = self._settings.drain_delay_seconds
         asyncio.get_running_loop().call_later(seconds, setattr, self, "should_exit", True)
+
+
+class _FairDefaultExecutor(ThreadPoolExecutor):
+    """An event loop's executor with which `asyncio.to_thread` counts for the current tenant."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._fair = FairExecutor(_DEFAULT_THREADS, "asyncio")
+
+    def submit(self, call: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
+        """Queue a call."""
+        return self._fair.submit(partial(call, *args, **kwargs), requester())
 
 
 def _url(scheme: str, server: asyncio.base_events.Server) -> str:

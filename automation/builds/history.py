@@ -24,6 +24,7 @@ from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs, Tracer
+from automation.requesters import requester
 from automation.source import image_layers
 from automation.threads import BoundedExecutor
 from components import stages
@@ -289,18 +290,18 @@ class BuildQueries:
 
     async def list(self, query: Query) -> list[Entry]:
         """Return builds, most recently requested first."""
-        return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)])
+        return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)], requester())
 
     async def find(self, build_id: str, *, preview: bool = False, tenant: str = "") -> Entry | None:
         """Return the latest build with this ID, or None. See `Archive.find`.
 
         `preview` includes the end of its log.
         """
-        return await self._readers.run(lambda: self._find(build_id, tenant, preview=preview))
+        return await self._readers.run(lambda: self._find(build_id, tenant, preview=preview), requester())
 
     async def latest(self, function: FunctionId) -> Build | None:
         """Return a function's last build."""
-        return await self._readers.run(lambda: self._state_of(function).build)
+        return await self._readers.run(lambda: self._state_of(function).build, requester())
 
     def log(self, entry: Entry, *, after: int = 0) -> Log[LogChunk]:
         """Return a build's log, starting after line number `after`. Raises Saturated."""
@@ -309,9 +310,10 @@ class BuildQueries:
             stored = self._archive.reload(entry)  # look up by Job name, because build IDs may repeat
             return self._refresh(stored) if stored else None
 
-        return self._logs.open(
-            LogFollower(entry, self._archive, self._live, reload_entry, after=after, system=self._system)
+        follower = LogFollower(
+            entry, self._archive, self._live, reload_entry, after=after, system=self._system
         )
+        return self._logs.open(follower, requester())
 
     def close(self) -> None:
         """Close all open logs. The archive and the live log clients stay open."""

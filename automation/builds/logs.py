@@ -12,8 +12,9 @@ from dataclasses import dataclass, field
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from automation.builds.archive import Archive, Entry
-from automation.errors import DependencyUnavailable, PlatformError, Saturated
+from automation.errors import DependencyUnavailable, PlatformError
 from automation.ports import ByteStream, LiveLogs
+from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 from monitor.build_log import MASK, clean
 
@@ -288,22 +289,26 @@ class OpenLogs:
     """The logs that are being read, each in its own thread. Use it from one event loop only."""
 
     def __init__(self, max_followers: int = MAX_FOLLOWERS, system: System = REAL) -> None:
-        self._max_followers = max_followers
-        self._threads = system.executor(max_followers, "follower")
-        self._open: set[LogReader[object]] = set()
+        self._slots = FairSemaphore[None](max_followers, system)
+        self._threads = system.executor(self._slots.capacity, "follower")
+        self._open: dict[LogReader[object], str] = {}
+        """The tenant of each reader."""
 
-    def open(self, reader: LogReader[_T]) -> Log[_T]:
+    def open(self, reader: LogReader[_T], tenant: str) -> Log[_T]:
         """Return a log that the caller closes. Raises Saturated."""
-        if len(self._open) >= self._max_followers:
-            raise Saturated(f"{self._max_followers} log streams are open, which is the limit; retry later")
-        self._open.add(reader)
-        return Log(reader, self._threads, lambda: self._open.discard(reader))
+        self._slots.require(tenant, "log streams are open")
+        self._open[reader] = tenant
+        return Log(reader, self._threads, lambda: self._release(reader))
 
     def close(self) -> None:
         """Close all logs."""
         for reader in tuple(self._open):
             reader.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _release(self, reader: LogReader[object]) -> None:
+        if reader in self._open:  # A log may be closed twice.
+            self._slots.release(self._open.pop(reader))
 
 
 # Limits on the part of a build's log that is archived.

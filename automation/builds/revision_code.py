@@ -10,6 +10,7 @@ from automation.errors import PlatformError, RevisionNotFound, SourceNotFound
 from automation.events.model import Event, FunctionId
 from automation.functions.state import FunctionState
 from automation.ports import ObjectLocation, SourceStore
+from automation.requesters import requester
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from automation.source.build_context import SPOOL_BYTES
@@ -159,15 +160,17 @@ class CodeArchive:
 
     async def has(self, location: ObjectLocation) -> bool:
         """Return whether an archive is stored."""
-        return await self._readers.run(lambda: location.key in self._store.keys(location))
+        return await self._readers.run(lambda: location.key in self._store.keys(location), requester())
 
     async def put(self, location: ObjectLocation, archive: IO[bytes]) -> None:
         """Store an archive atomically. Storing it again resets its expiry in the bucket."""
-        await self._readers.run(lambda: self._store.put_context(location.key, archive))
+        await self._readers.run(lambda: self._store.put_context(location.key, archive), requester())
 
     async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
         """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound."""
-        return await self._readers.run(lambda: self._open_revision(self._find_state(function), number))
+        return await self._readers.run(
+            lambda: self._open_revision(self._find_state(function), number), requester()
+        )
 
     def close(self) -> None:
         """Stop all transfers. The store stays open."""

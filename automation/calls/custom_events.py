@@ -13,14 +13,17 @@ type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 """
 
 import base64
+import contextlib
 import difflib
 import json
-from collections.abc import Iterable, Iterator, Mapping
+import logging
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
+from automation.calls.delayed_events import DelayedEvents
 from automation.calls.event_sources import EventSenders
 from automation.calls.function_events import CheckedEvent, translate_violations
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
@@ -52,6 +55,8 @@ from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import NEWER
 from automation.outbox.cloudevents import Message, structured
 from automation.outbox.outbox import EventRejected, EventSink
+from automation.periodic_tasks import ShouldStop
+from automation.requesters import requester
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
@@ -64,9 +69,10 @@ _UNREACHABLE_STATUS: Final = 424
 With a retryable status, it would be replayed automatically and lost.
 """
 MAX_CONCURRENT_DELIVERIES: Final = 8
-"""Maximum number of events that are forwarded concurrently."""
+"""Maximum number of one tenant's events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256
-"""Maximum number of events being forwarded or queued. The Broker redelivers further ones."""
+"""Maximum number of its events being forwarded or queued. The Broker redelivers further ones."""
+_LOG: Final = logging.getLogger(__name__)
 
 
 class DeadLetterSink(Protocol):
@@ -86,6 +92,7 @@ class CustomEventRouter:
         self,
         subscribers: Subscribers,
         senders: EventSenders,
+        delayed: DelayedEvents,
         broker: EventSink,
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
@@ -94,6 +101,7 @@ class CustomEventRouter:
     ) -> None:
         self._subscribers = subscribers
         self._senders = senders
+        self._delayed = delayed
         self._broker = broker
         self._watcher = watcher
         self._triggers = triggers
@@ -171,8 +179,9 @@ class CustomEventRouter:
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
         functions = await self.subscribers_of(event.attributes)
-        if functions or HOLDS_EVENTS in event.attributes:
-            await self._deliveries.run(lambda: self._fan_out(event, functions, trace))
+        returned = await self._admit_returned_events(event, trace) if HOLDS_EVENTS in event.attributes else ()
+        if functions or returned:
+            await self._deliveries.run(lambda: self._fan_out(event, functions, returned, trace), requester())
         return functions
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
@@ -194,8 +203,36 @@ class CustomEventRouter:
             traceparent=response.headers.get("ce-traceparent") or invocation.meta.traceparent,
             tracestate=invocation.meta.tracestate,
         )
-        for event in await large_payloads.run(len(response.body), events_in_response, response, trace):
+        event = await large_payloads.run(
+            len(response.body), parse_dead_letter, [*response.headers.items()], response.body
+        )
+        if HOLDS_EVENTS not in event.attributes:
             await self.route(event, trace)
+            return
+        for message in await self._admit_returned_events(event, trace):
+            headers = [("content-type", message.content_type)]
+            await self.route(
+                await large_payloads.run(len(message.body), parse_dead_letter, headers, message.body), trace
+            )
+
+    async def publish_delayed(self, should_stop: ShouldStop) -> int:
+        """Publish some of the returned events that were delayed, and return their number."""
+        return await self._delayed.publish(self._publish_or_dead_letter, should_stop)
+
+    async def _admit_returned_events(self, response: DeadLetter, trace: TraceContext) -> Sequence[Message]:
+        """Return the events of a response that are published now. The others follow later."""
+        events = await large_payloads.run(len(response.body), returned_events, response, trace)
+        return await self._delayed.delay_excess(tenant_of(response.attributes), events)
+
+    def _publish_or_dead_letter(self, message: Message) -> None:
+        """Publish an event that nobody waits for. One that is invalid must not hold up those behind it."""
+        try:
+            self._publish(message)
+        except InvalidEvent as error:
+            _LOG.warning("a delayed event was rejected", extra={"kl_error": error.message})
+            if self._dead_letters:
+                with contextlib.suppress(InvalidEvent, EventRejected):
+                    self._dead_letter(message, error.message)
 
     async def publish(self, event: CustomEvent) -> None:
         """Publish an event to the Broker. Raises PlatformError."""
@@ -204,14 +241,14 @@ class CustomEventRouter:
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
         attributes = {**event.attributes, **trace.attributes(), "data": event.payload}
-        await self._deliveries.run(lambda: self._publish(structured(attributes)))
+        await self._deliveries.run(lambda: self._publish(structured(attributes)), requester())
 
-    async def publish_checked(self, event: CheckedEvent, tenant: str) -> None:
+    async def publish_checked(self, event: CheckedEvent) -> None:
         """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
         headers = dict(event.headers)
         content_type = headers.pop("content-type", _JSON)
         message = Message(body=event.body, content_type=content_type, headers=headers)
-        await self._deliveries.run(lambda: self._publish(message), tenant)
+        await self._deliveries.run(lambda: self._publish(message), requester())
 
     def _publish(self, message: Message) -> None:
         self._triggers.require_subscriptions()
@@ -221,15 +258,18 @@ class CustomEventRouter:
         """Stop accepting events."""
         self._watcher.close()
         self._senders.close()
+        self._delayed.close()
         self._deliveries.close()
 
-    def _fan_out(self, event: DeadLetter, functions: list[FunctionId], trace: TraceContext) -> None:
+    def _fan_out(
+        self, event: DeadLetter, functions: list[FunctionId], returned: Sequence[Message], trace: TraceContext
+    ) -> None:
         """Send an event to all subscribers or to none, so that a redelivery causes no duplicates.
 
         A subscriber that has long been unreachable does not block the others. Its event becomes a dead
         letter.
         """
-        if HOLDS_EVENTS in event.attributes:
+        if returned:
             self._triggers.require_subscriptions()
         blocked = {
             subscriber: problem
@@ -241,30 +281,21 @@ class CustomEventRouter:
             if not (problem.is_cut_off and has_other_targets and self._dead_letters):
                 self._triggers.require_ready(function)
         for function, problem in blocked.items():
-            self._dead_letter(
-                Message(
-                    body=start_event_body(function, event.attributes, event_content(event), trace),
-                    content_type=STRUCTURED,
-                ),
-                problem.why,
-            )
+            try:
+                self._dead_letter(next(start_events(event, [function], trace)), problem.why)
+            except EventRejected as error:
+                message = f"{problem.why}; the event could not be stored either: {error}"
+                raise DependencyUnavailable(message) from error
+        self._send(returned)
         self._send(
-            outgoing_events(
-                event, [subscriber for subscriber in functions if subscriber not in blocked], trace
-            )
+            start_events(event, [function for function in functions if function not in blocked], trace)
         )
 
     def _dead_letter(self, message: Message, reason: str) -> None:
         assert self._dead_letters is not None
         error_attributes = failure_attributes(_UNREACHABLE_STATUS, "", encode({"error": reason}))
-        try:
-            self._dead_letters.store(
-                *add_failure_attributes(
-                    {"content-type": message.content_type}, message.body, error_attributes
-                )
-            )
-        except EventRejected as error:
-            raise DependencyUnavailable(f"{reason}; the event could not be stored either: {error}") from error
+        headers = {"content-type": message.content_type}
+        self._dead_letters.store(*add_failure_attributes(headers, message.body, error_attributes))
 
     def _send(self, messages: Iterable[Message]) -> None:
         for message in messages:
@@ -284,15 +315,10 @@ def unsubscribed_type_error(event_type: str, subscribed_types: Iterable[str] = (
     return InvalidEvent(summary + suggestion + remedy, public=None if platform_types else summary + remedy)
 
 
-def outgoing_events(
+def start_events(
     event: DeadLetter, functions: Iterable[FunctionId], trace: TraceContext
 ) -> Iterator[Message]:
-    """Yield the events that a function returned, and the start events for subscribers.
-
-    Raises InvalidEvent.
-    """
-    if HOLDS_EVENTS in event.attributes:
-        yield from returned_events(event, trace)
+    """Yield the start events for an event's subscribers. Raises InvalidEvent."""
     content = event_content(event) if functions else {}
     for function in functions:
         yield Message(
@@ -315,15 +341,6 @@ def are_events(result: Any) -> bool:
         isinstance(event, dict) and event.get("specversion") == "1.0" and event.get("type")
         for event in events
     )
-
-
-def events_in_response(response: ResponseEvent, trace: TraceContext) -> list[DeadLetter]:
-    """Return the events in a response, or the response itself as an event. Raises InvalidEvent."""
-    event = parse_dead_letter(response.headers.items(), response.body)
-    if HOLDS_EVENTS not in event.attributes:
-        return [event]
-    messages = returned_events(event, trace)
-    return [parse_dead_letter([("content-type", message.content_type)], message.body) for message in messages]
 
 
 def returned_events(response: DeadLetter, trace: TraceContext) -> list[Message]:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from automation.events.model import FunctionId
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from components import naming
 from kn_common.state_storage.system import System
@@ -58,7 +59,9 @@ class EventSenders:
         """Return the function with this source, for an event of a tenant. Raises PlatformError."""
         if source in self._cache:
             return self._cache[source]
-        function = await self._threads.run(lambda: self._find_by_name(source.removeprefix(PREFIX)), tenant)
+        function = await self._threads.run(
+            lambda: self._find_by_name(source.removeprefix(PREFIX)), requester(tenant)
+        )
         if function:
             if len(self._cache) >= _MAX_CACHED_SENDERS:
                 del self._cache[next(iter(self._cache))]

@@ -37,6 +37,7 @@ from automation.outbox.cloudevents import Message
 from automation.outbox.outbox import EventRejected, EventSink
 from automation.periodic_tasks import Isolated
 from automation.ports import ObjectStore
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
 
@@ -328,14 +329,16 @@ class Invoker:
         Raises PlatformError.
         """
         if not invocation.waits:
-            return await self._publishers.run(lambda: self._dispatch(invocation), invocation.function.owner)
+            return await self._publishers.run(
+                lambda: self._dispatch(invocation), requester(invocation.function.owner)
+            )
         slots = self._nested_slots if invocation.meta.is_nested else self._slots
         return await slots.run(lambda: self._dispatch(invocation), invocation.function)
 
     async def start_durable_run(self, invocation: Invocation) -> Reply:
         """Start a durable run for an event that names the function. Raises PlatformError."""
         return await self._publishers.run(
-            lambda: self._start_durable_run(invocation), invocation.function.owner
+            lambda: self._start_durable_run(invocation), requester(invocation.function.owner)
         )
 
     def close(self) -> None:

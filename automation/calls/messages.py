@@ -22,6 +22,7 @@ from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback, structured
 from automation.outbox.derived_events import scheduler_callback
 from automation.outbox.outbox import BreakerPolicy, EventRejected, GuardedSink
+from automation.requesters import requester
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
@@ -314,7 +315,7 @@ class SchedulerCallbacks:
         """Return once the scheduler has accepted the result. Raises PlatformError."""
         message = callback(scheduler_callback(run.context_id, run.succeeded, run.entries, run.error))
         try:
-            await self._readers.run(lambda: self._scheduler.send(message))
+            await self._readers.run(lambda: self._scheduler.send(message), requester())
         except EventRejected as error:
             raise InvalidEvent(
                 f"the scheduler did not accept the result of {run.context_id}: {error}"

@@ -35,6 +35,7 @@ from automation.errors import FunctionNotReady
 from automation.events.model import EventMeta, FunctionId, Invocation, JsonText
 from automation.events.types import NEWER
 from automation.functions.state import Deployment, FunctionState
+from automation.requesters import requester
 from automation.runs.redaction import redact_error
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
@@ -284,19 +285,19 @@ class CompatibilityChecker:
 
     async def check(self, function: FunctionId) -> dict[str, Any]:
         """Check the runs on earlier revisions against the latest one. Similar runs are sampled."""
-        return await self._threads.run(lambda: self._check(function, None))
+        return await self._threads.run(lambda: self._check(function, None), requester())
 
     async def move(self, function: FunctionId, by: str) -> dict[str, Any]:
         """Replay all runs on earlier revisions, and move the compatible ones to the latest revision."""
-        return await self._threads.run(lambda: self._check(function, by))
+        return await self._threads.run(lambda: self._check(function, by), requester())
 
     async def replay_inputs(self, function: FunctionId) -> list[dict[str, Any]]:
         """Return replay inputs for a sample of the open runs, for code that is not deployed."""
-        return await self._threads.run(lambda: self._replay_inputs(function))
+        return await self._threads.run(lambda: self._replay_inputs(function), requester())
 
     async def judge(self, function: FunctionId, replays: Mapping[str, Replays]) -> dict[str, Any]:
         """Return the verdicts for all open runs, from the results of replaying `replay_inputs`."""
-        return await self._threads.run(lambda: self._judge(function, replays))
+        return await self._threads.run(lambda: self._judge(function, replays), requester())
 
     def close(self) -> None:
         """Stop accepting requests."""

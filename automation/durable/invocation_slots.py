@@ -15,7 +15,7 @@ class InvocationSlots:
 
     def __init__(self, system: System = REAL) -> None:
         self._system = system
-        self._semaphore = FairSemaphore[str](MAX_CONCURRENT_INVOCATIONS, system)
+        self._semaphore = FairSemaphore[str](MAX_CONCURRENT_INVOCATIONS // 2, system)
         self._tenants: dict[str, str] = {}
         """The tenant of each invocation in flight."""
 

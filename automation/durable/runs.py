@@ -34,6 +34,7 @@ from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
 from automation.functions import texts
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
 
@@ -367,7 +368,7 @@ class DurableRuns:
         )
         self._readers = BoundedExecutor(READERS, MAX_READ, "durable runs are being read", system)
         self._waiters = BoundedExecutor(
-            2 * MAX_WAITERS, MAX_WAITERS, "requests are waiting for a run to finish", system
+            MAX_WAITERS, MAX_WAITERS, "requests are waiting for a run to finish", system
         )
 
     async def checkpoint(self, run: str, token: str, updates: Sequence[Any]) -> Mapping[str, Any]:
@@ -375,7 +376,9 @@ class DurableRuns:
         deadline = self._system.monotonic() + STORAGE_RETRY_SECONDS
         while True:
             try:
-                return await self._handlers.run(lambda: self._orchestrator.checkpoint(run, token, updates))
+                return await self._handlers.run(
+                    lambda: self._orchestrator.checkpoint(run, token, updates), self._requester(run)
+                )
             except DependencyUnavailable:
                 if self._is_closed or self._system.monotonic() > deadline:
                     raise
@@ -383,11 +386,14 @@ class DurableRuns:
 
     async def report(self, run: str, token: str, output: Any) -> None:
         """Accept an invocation's result from a function. None is a heartbeat."""
-        await self._handlers.run(lambda: self._orchestrator.report(run, token, output))
+        await self._handlers.run(lambda: self._orchestrator.report(run, token, output), self._requester(run))
 
     async def state(self, arn: str, token: str, marker: int, max_items: int) -> Mapping[str, Any]:
         """Return further operations for a handler."""
-        return await self._handlers.run(lambda: self._orchestrator.state(arn, token, marker, max_items))
+        tenant = self._requester(arn.rpartition("/")[2])
+        return await self._handlers.run(
+            lambda: self._orchestrator.state(arn, token, marker, max_items), tenant
+        )
 
     async def complete_callback(self, callback: str, outcome: str, body: bytes) -> None:
         """Apply `succeed` with a result, `fail` with an error, or `heartbeat` to a callback."""
@@ -400,8 +406,12 @@ class DurableRuns:
             except (ValueError, RecursionError) as problem:
                 raise RequestRejected(f"The error is not valid JSON: {problem}") from problem
         await self._handlers.run(
-            lambda: self._orchestrator.complete_callback(callback, outcome, payload, error)
+            lambda: self._orchestrator.complete_callback(callback, outcome, payload, error), requester()
         )
+
+    def _requester(self, run: str) -> str:
+        """Return whom a handler's request counts for. Its token does not name the tenant."""
+        return requester(self._orchestrator.find_tenant(run))
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Schedule the timers that are due soon, and return their number."""
@@ -414,7 +424,7 @@ class DurableRuns:
 
     async def describe_steps(self, run: str) -> dict[str, Any]:
         """Return a run's input, steps, progress and timeout for display."""
-        return await self._readers.run(lambda: self._orchestrator.read(run, describe_steps))
+        return await self._readers.run(lambda: self._orchestrator.read(run, describe_steps), requester())
 
     async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
         """Return the progress of runs by ID. It is empty for runs that cannot be read in time."""
@@ -426,12 +436,12 @@ class DurableRuns:
     async def _read_with_timeout(self, read: Callable[[], _T]) -> _T | None:
         with contextlib.suppress(PlatformError, RequestRejected, TimeoutError):
             async with asyncio.timeout(READ_TIMEOUT_SECONDS):
-                return await self._readers.run(read)
+                return await self._readers.run(read, requester())
         return None
 
     async def retry_run(self, run: str, step: str, by: str) -> str:
         """Retry a finished run from a step or from the start, and return the new run's ID."""
-        return (await self._handlers.run(lambda: self._starter.retry_run(run, step, by))).id
+        return (await self._handlers.run(lambda: self._starter.retry_run(run, step, by), requester())).id
 
     async def complete_step(
         self, run: str, step: str, payload: str | None, error: Mapping[str, Any] | None, by: str = ""
@@ -444,17 +454,19 @@ class DurableRuns:
                 callback.callback_id, "fail" if error else "succeed", payload, error, by
             )
 
-        await self._handlers.run(complete)
+        await self._handlers.run(complete, requester())
 
     async def open(self, function: FunctionId) -> list[OpenRun]:
         """Return the runs of a function that have not ended."""
-        return await self._handlers.run(lambda: self._starter.open_runs.list_for(function))
+        return await self._handlers.run(lambda: self._starter.open_runs.list_for(function), requester())
 
     async def awaiting_callback(
         self, function: FunctionId | None = None
     ) -> Mapping[FunctionId, Sequence[str]]:
         """Return the runs that wait for a callback, of one function or of all."""
-        return await self._readers.run(lambda: self._starter.open_runs.awaiting_callback(function))
+        return await self._readers.run(
+            lambda: self._starter.open_runs.awaiting_callback(function), requester()
+        )
 
     async def pending_callbacks(
         self, function: FunctionId, runs: Sequence[str]
@@ -478,36 +490,38 @@ class DurableRuns:
 
     async def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function that was deleted."""
-        await self._handlers.run(lambda: self._starter.stop_all(function))
+        await self._handlers.run(lambda: self._starter.stop_all(function), requester())
 
     async def describe(self, run: str) -> dict[str, Any]:
         """Return a run in the format of AWS's GetDurableExecution."""
-        return await self._handlers.run(lambda: self._orchestrator.read(run, _to_aws_execution))
+        return await self._handlers.run(lambda: self._orchestrator.read(run, _to_aws_execution), requester())
 
     async def function_of(self, run: str) -> FunctionId:
         """Return the function of a run."""
         origin = await self._readers.run(
-            lambda: self._orchestrator.read(run, lambda execution: execution.origin)
+            lambda: self._orchestrator.read(run, lambda execution: execution.origin), requester()
         )
         return FunctionId(*origin["function"])
 
     async def history(self, run: str) -> list[dict[str, Any]]:
         """Return the events of a run in the format of AWS's GetDurableExecutionHistory."""
-        return await self._handlers.run(lambda: self._orchestrator.history(run))
+        return await self._handlers.run(lambda: self._orchestrator.history(run), requester())
 
     async def stop(self, run: str, error: Mapping[str, Any] | None) -> float:
         """Stop a run and return its end time."""
-        execution = await self._handlers.run(lambda: self._orchestrator.stop(run, error))
+        execution = await self._handlers.run(lambda: self._orchestrator.stop(run, error), requester())
         return execution.ended_at or execution.now
 
     async def invoke(
         self, function: str, payload: str, name: str, *, sender: Sender, waits: bool, tenant: str = ""
     ) -> Execution:
         """Start a run. With `waits`, return it when it ends or when the maximum wait has passed."""
-        run = await self._handlers.run(lambda: self._starter.start(function, payload, name, sender, tenant))
+        run = await self._handlers.run(
+            lambda: self._starter.start(function, payload, name, sender, tenant), requester()
+        )
         if waits:
             wait = partial(self._orchestrator.wait, run.id, self._seconds)
-            return await self._waiters.run(wait, run.tenant)
+            return await self._waiters.run(wait, requester(run.tenant))
         return run
 
     def close(self, grace_seconds: float) -> None:

@@ -23,6 +23,7 @@ from automation.logs.sources import (
     revision_of,
     sends_records,
 )
+from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from components import naming
 from kn_common.state_storage.system import REAL, System
@@ -310,7 +311,7 @@ class EventLog:
 
 
 class FunctionLogs:
-    """Opens function logs for at most MAX_FOLLOWERS readers. Use it from one event loop only."""
+    """Opens function logs for MAX_FOLLOWERS readers per tenant. Use it from one event loop only."""
 
     def __init__(
         self,
@@ -328,7 +329,7 @@ class FunctionLogs:
     def open(self, function: FunctionId, query: Query) -> Log[LogBatch]:
         """Return a function's log, which the caller closes. Raises Saturated."""
         log = FunctionLog(self._logs, function, self._find_state, query, self._store, self._system)
-        return self._open.open(EventLog(log, query.event, query.until) if query.event else log)
+        return self._open.open(EventLog(log, query.event, query.until) if query.event else log, requester())
 
     def close(self) -> None:
         """Close all logs."""
@@ -388,7 +389,7 @@ class CorrelatedLogs:
 
         Raises DependencyUnavailable or Saturated.
         """
-        return await self._searches.run(lambda: self._find(correlation_id, since, until, tenant))
+        return await self._searches.run(lambda: self._find(correlation_id, since, until, tenant), requester())
 
     def close(self) -> None:
         """Stop accepting searches."""

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from automation.events.model import FunctionId
 from automation.functions.rollback_evidence import Outcome, count_outcomes
+from automation.requesters import requester
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import CALL
 from automation.runs.store import Query, RunStore
@@ -43,7 +44,7 @@ class RecentOutcomes:
         now = self._system.monotonic()
         self._cache = {key: cached for key, cached in self._cache.items() if cached[0] > now}
         if fresh or query not in self._cache:
-            outcomes = await self._readers.run(lambda: self._read(query), query.function.owner)
+            outcomes = await self._readers.run(lambda: self._read(query), requester(query.function.owner))
             self._cache[query] = now + CACHE_SECONDS, outcomes
         return self._cache[query][1]
 

@@ -9,6 +9,7 @@ from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import sends_records
 from automation.periodic_tasks import Isolated, ShouldStop, map_in_context
+from automation.requesters import requester
 from automation.runs.batches import Batch, Origin
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.failure_recorder import FailureRecorder
@@ -75,7 +76,9 @@ class RecordReceiver:
         # The log of a prebuilt image is also parsed, and has the same invocations without their data.
         failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
         if failed:
-            await self._writers.run(lambda: self._failures.add_failures(origin, failed), function.owner)
+            await self._writers.run(
+                lambda: self._failures.add_failures(origin, failed), requester(function.owner)
+            )
         if has_invocation_history(pod):
             self._failures.add_successes(origin, succeeded)
             self._drop(function, self._buffer.add(origin, [*succeeded, *failed], batch.samples))

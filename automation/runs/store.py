@@ -24,6 +24,7 @@ from automation.logs.lines import (
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
 from automation.periodic_tasks import Isolated
 from automation.ports import ObjectStore
+from automation.requesters import requester
 from automation.runs import record
 from automation.runs.record import (
     CANCELLED,
@@ -415,15 +416,15 @@ class Runs:
 
     async def list(self, query: Query) -> Page:
         """Return one page of runs, newest first."""
-        return await self._readers.run(lambda: self._store.page(query))
+        return await self._readers.run(lambda: self._store.page(query), requester())
 
     async def find(self, run_id: str) -> Run | None:
         """Return a run, or None if it does not exist."""
-        return await self._readers.run(lambda: self._store.find(run_id))
+        return await self._readers.run(lambda: self._store.find(run_id), requester())
 
     async def event(self, run_id: str) -> bytes | None:
         """Return a run's original event, or None if it was not stored."""
-        return await self._readers.run(lambda: self._store.event(run_id))
+        return await self._readers.run(lambda: self._store.event(run_id), requester())
 
     async def add(self, entry: Entry, event: bytes | None = None) -> None:
         """Add an entry, and store the run's event if there is one. Errors are logged, not raised."""
@@ -434,7 +435,7 @@ class Runs:
             self._store.add([entry])
 
         try:
-            await self._readers.run(write)
+            await self._readers.run(write, requester())
             self._failed_runs_cache = {
                 key: cached for key, cached in self._failed_runs_cache.items() if entry.run_id not in key.runs
             }
@@ -444,17 +445,17 @@ class Runs:
 
     async def dismiss(self, ids: Iterable[str], by: str) -> int:
         """See `RunStore.dismiss`."""
-        count = await self._readers.run(lambda: self._store.dismiss(ids, by))
+        count = await self._readers.run(lambda: self._store.dismiss(ids, by), requester())
         self._failed_runs_cache = {}
         return count
 
     async def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
         """Return the last day's failures of one function, or of all (cached for a few seconds)."""
         if function:
-            return await self._readers.run(lambda: self._store.failures(function))
+            return await self._readers.run(lambda: self._store.failures(function), requester())
         (at, added), now = self._counted, (self._system.monotonic(), self._store.write_count)
         if now[0] - at > (COUNT_CACHE_SECONDS if now[1] == added else _MIN_CACHE_SECONDS):
-            self._failures, self._counted = await self._readers.run(self._store.failures), now
+            self._failures, self._counted = await self._readers.run(self._store.failures, requester()), now
         return self._failures
 
     async def failed(self, failures: Failures | None, *, fresh: bool = False) -> tuple[Run, ...]:
@@ -466,7 +467,7 @@ class Runs:
             key: cached for key, cached in self._failed_runs_cache.items() if cached[0] > now
         }
         if fresh or failures not in self._failed_runs_cache:
-            runs = await self._readers.run(lambda: self._store.find_all(failures.runs))
+            runs = await self._readers.run(lambda: self._store.find_all(failures.runs), requester())
             is_in_progress = any(
                 run.next_try_at or run.state not in (FAILED, SUCCEEDED, CANCELLED) for run in runs
             )

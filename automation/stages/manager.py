@@ -31,6 +31,7 @@ from automation.events.model import (
 )
 from automation.events.types import NEWER
 from automation.periodic_tasks import Isolated, ShouldStop
+from automation.requesters import requester
 from automation.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
 from automation.threads import BoundedExecutor
@@ -118,12 +119,12 @@ class StageManager:
                 self._expiries.add(tenant_id, now)
                 self._expiries.remove(expiry)
 
-        await self._threads.run(expire_now, stages.owner_of(tenant_id))
+        await self._threads.run(expire_now, requester(tenant_id))
         return await self._clear(tenant_id, await self._read_stage(tenant_id), sender, "was deleted")
 
     async def delete_expired(self, should_stop: ShouldStop) -> int:
         """Delete the content of expired stages. Return the number of stages that had any."""
-        expiries, now = await self._threads.run(self._expiries.read_all), self._deps.clock()
+        expiries, now = await self._threads.run(self._expiries.read_all, requester()), self._deps.clock()
         self._next_cleanup = {
             expiry: self._next_cleanup.get(expiry, expiry.at) for expiry in expiries.values()
         }
@@ -188,7 +189,7 @@ class StageManager:
         if expiry.at + RETENTION <= now:
             # Secrets of an empty stage wait until now, because users set them before they deploy it again.
             await self._delete_secrets(tenant_id, stage.deleted)
-            await self._threads.run(lambda: self._expiries.remove(expiry))
+            await self._threads.run(lambda: self._expiries.remove(expiry), requester())
         return False
 
     async def _delete_certificates(self, stage: Stage) -> None:
@@ -200,13 +201,13 @@ class StageManager:
         for function in stage.deleted:
             url = urlsplit(settings.public_url_of(function.name))
             if secrets and url.scheme == "https":  # Knative names the Secret after the host.
-                await self._threads.run(partial(secrets.delete_certificate, url.netloc), function.owner)
+                await self._threads.run(
+                    partial(secrets.delete_certificate, url.netloc), requester(function.owner)
+                )
 
     async def _delete_leftovers(self, tenant_id: str) -> None:
         """Release the images that an ended stage keeps for later builds, and delete its dead letters."""
-        await self._threads.run(
-            partial(self._deps.built_images.forget, tenant_id), stages.owner_of(tenant_id)
-        )
+        await self._threads.run(partial(self._deps.built_images.forget, tenant_id), requester(tenant_id))
         await self._delete_dead_letters(tenant_id)
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:
@@ -249,7 +250,7 @@ class StageManager:
         return (await self._read_stages(tenant_id)).get(tenant_id, Stage())
 
     async def _read_stages(self, scope: str) -> dict[str, Stage]:
-        return await self._threads.run(lambda: self._read_stages_now(scope), stages.owner_of(scope))
+        return await self._threads.run(lambda: self._read_stages_now(scope), requester(scope))
 
     def _read_stages_now(self, scope: str) -> dict[str, Stage]:
         return read_stages(scope, self._deps.function_list, self._deps.objects, self._expiries)

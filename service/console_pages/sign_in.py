@@ -7,6 +7,7 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation import requesters
 from service.console_pages.responses import Console, redirect_to, sign_in_form
 from service.errors import AccessDenied, Unauthorized
 from service.rate_limits import ReadRate
@@ -54,7 +55,8 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
                 return redirect_to(address)
             request.state.context.add_error(error)
             return sign_in_form(request, address, problem=error.message, status=error.status)
-        rate.admit()  # Checked after the token, so that anonymous clients cannot exhaust the rate limit.
+        # Checked after the token, so that anonymous clients cannot exhaust the rate limit.
+        rate.admit(requesters.of_credential(sessions.holder(value, READ).tenant))
         response = redirect_to(f"{SIGN_IN}?{urllib.parse.urlencode({'next': address})}")
         response.set_cookie(
             COOKIE, value, max_age=SESSION_SECONDS, secure=True, httponly=True, samesite="lax"

@@ -11,10 +11,12 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from automation.builds.revision_code import MAX_CONCURRENT_TRANSFERS
-from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
+from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import format_value
 from automation.ports import ObjectLocation
+from automation.requesters import requester
 from automation.source import archives
+from automation.threads import FairSemaphore
 from service.dependencies import ServiceDependencies
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
 from service.responses import JSONResponse
@@ -32,7 +34,7 @@ _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation, chunk_seconds = service.automation, service.settings.body_timeout_seconds
-    upload_slots = asyncio.Semaphore(MAX_CONCURRENT_TRANSFERS)
+    upload_slots = FairSemaphore[None](MAX_CONCURRENT_TRANSFERS)
 
     def locate(request: Request) -> ObjectLocation:
         function, digest = function_from_path(request), request.path_params["sha256"]
@@ -52,15 +54,11 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def upload(request: Request) -> Response:
         location = locate(request)
-        if upload_slots.locked():
-            raise Saturated(
-                f"{MAX_CONCURRENT_TRANSFERS} archives are being uploaded, which is the limit; retry later"
-            )
-        async with upload_slots:
-            with tempfile.TemporaryFile() as archive:
-                size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
-                existed = await automation.code.has(location)
-                await automation.code.put(location, archive)
+        slot = upload_slots.hold(requester(), "archives are being uploaded")
+        with slot, tempfile.TemporaryFile() as archive:
+            size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
+            existed = await automation.code.has(location)
+            await automation.code.put(location, archive)
         body = {"sha256": request.path_params["sha256"], **vars(location), "size_bytes": size}
         return JSONResponse(body, status_code=200 if existed else 201)
 

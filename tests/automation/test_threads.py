@@ -7,8 +7,7 @@ import signal
 import subprocess
 import sys
 import threading
-from concurrent.futures import Future, ThreadPoolExecutor
-from types import SimpleNamespace
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -16,6 +15,7 @@ from automation import large_payloads
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.serialization import UnreadableRecord
 from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
+from automation.requesters import ANONYMOUS, OPERATOR, PLATFORM, acting_as, requester
 from automation.threads import BoundedExecutor, FairSemaphore
 from kn_common.state_storage.locks import process_identity
 from tests.automation.conftest import Clock
@@ -26,13 +26,57 @@ from tests.waiting import eventually
 MIDDLING, LONG = large_payloads.SHORT_BYTES + 1, large_payloads.LONG_BYTES + 1
 
 
-@cases((1, "aab", "a"), (2, "aab", "ab"), (8, "aaaaaabbbbcc", "aaaabbc"), (8, "abcdefghi", "abcdefgh"))
-def test_tenant_gets_at_most_half_of_free_slots(places, third_parties, got):
-    assert "".join(filter(FairSemaphore(places).acquire, third_parties)) == got
+@cases((1, "aab", "ab"), (4, "aaaaaabbbbcc", "aaaabbc"), (4, "abcdefghi", "abcdefgh"))
+def test_tenant_gets_at_most_half_of_free_slots(share, tenants, got):
+    assert "".join(filter(FairSemaphore(share).acquire, tenants)) == got
+
+
+def test_operator_has_slots_when_tenants_hold_all_others():
+    semaphore = FairSemaphore(8)
+    assert sum(map(semaphore.acquire, "abcdefghijklmnopq")) == 16
+
+    assert [semaphore.acquire(OPERATOR + tenant) for tenant in ("", "a", "b")] == [True, True, False]
+
+
+def test_waiting_tenants_take_turns():
+    semaphore, served = FairSemaphore(1), ""
+    for number, tenant in enumerate("abaaabbbc"):
+        semaphore.acquire_or_wait(tenant, number)
+    holders = ["a", "b"]
+    while holders:
+        served += holders[0]
+        holders = holders[1:] + [tenant for tenant, _ in semaphore.release(holders[0])]
+
+    assert served == "ababcabab"
+
+
+async def test_blocked_calls_of_one_tenant_leave_threads_for_another():
+    readers, end = BoundedExecutor(), threading.Event()
+    blocked = [asyncio.create_task(readers.run(end.wait, "busy")) for _ in range(60)]
+    await asyncio.sleep(0)
+
+    assert await readers.run(int, "quiet") == 0
+
+    end.set()
+    await asyncio.gather(*blocked)
+    readers.close()
+
+
+@cases(
+    (ANONYMOUS, "acme..qa", "acme"),
+    (ANONYMOUS, OPERATOR, "operator)"),
+    (PLATFORM, "", PLATFORM),
+    ("shop", "acme", "shop"),
+    (OPERATOR, "acme", f"{OPERATOR}acme"),
+    (f"{OPERATOR}acme", "shop", f"{OPERATOR}shop"),
+)
+def test_work_counts_for_its_credential_or_else_its_tenant(current, tenant_id, expected):
+    with acting_as(current):
+        assert requester(tenant_id) == expected
 
 
 def test_slot_goes_to_least_served_tenant():
-    semaphore = FairSemaphore(4)
+    semaphore = FairSemaphore(2)
     waiting = [
         number for number, tenant in enumerate("aaaabbb") if not semaphore.acquire_or_wait(tenant, number)
     ]
@@ -46,17 +90,17 @@ def test_slot_goes_to_least_served_tenant():
     assert (waiting, any(number in semaphore for number in waiting)) == ([2, 3, 5, 6], False)
 
 
-@cases((1, 2, ()), (8, 4, ("acme",)))
-async def test_rejects_reads_over_limit(threads, limit, whose):
+@cases((1, 2), (8, 4))
+async def test_rejects_reads_over_limit(threads, limit):
     readers, end = BoundedExecutor(threads=threads, limit=limit), threading.Event()
-    waiting = [asyncio.create_task(readers.run(end.wait, *whose)) for _ in range(limit)]
+    waiting = [asyncio.create_task(readers.run(end.wait, "acme")) for _ in range(limit)]
     await asyncio.sleep(0)
     with expect_error(f"{limit} read requests are in progress, which is the limit", Saturated):
-        await readers.run(int, *whose)
-    assert not whose or await readers.run(int, "other") == 0
+        await readers.run(int, "acme")
+    assert await readers.run(int, "other") == 0
     end.set()
     await asyncio.gather(*waiting)
-    assert await readers.run(int, *whose) == 0
+    assert await readers.run(int, "acme") == 0
     readers.close()
 
 
@@ -68,13 +112,13 @@ async def test_reads_fail_as_unavailable_during_shutdown():
 
     readers, pool = BoundedExecutor(threads=1), ThreadPoolExecutor(1)
     begun, end = threading.Event(), threading.Event()
-    tasks = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
+    tasks = [asyncio.create_task(readers.run(one, PLATFORM)) for one in (read, int, int)]
     await asyncio.to_thread(begun.wait)
     tasks[-1].cancel()
     readers.close()
     pool.shutdown()
     end.set()
-    results = await asyncio.gather(readers.run(int), *tasks, return_exceptions=True)
+    results = await asyncio.gather(readers.run(int, PLATFORM), *tasks, return_exceptions=True)
     assert [type(one) for one in results] == [*[DependencyUnavailable] * 3, asyncio.CancelledError]
 
 
@@ -96,24 +140,6 @@ async def test_long_input_runs_in_worker_processes():
     assert (error.value.details, await large_payloads.run(LONG, abs, -1)) == (("a", "b"), 1)
 
 
-def test_failure_during_submit_does_not_deadlock(monkeypatch):
-    """Since Python 3.12, a pool holds its lock while it fails the work of a dead process."""
-
-    def submit(function, *_):
-        if function is not abs:
-            failing = threading.Thread(target=first.set_exception, args=(ValueError(),), daemon=True)
-            failing.start()
-            failing.join(5)
-            assert not failing.is_alive()
-        return first if function is abs else Future()
-
-    monkeypatch.setattr(large_payloads, "_start_pool", lambda: SimpleNamespace(submit=submit))
-    first, process = Future(), large_payloads._Process()
-    process.submit(1, abs, -1)
-    process.submit(2, len, "a")
-    assert process.waiting_bytes == 2
-
-
 async def test_rejects_concurrent_work_over_memory_limit(tmp_path):
     os.mkfifo(pipe := tmp_path / "pipe")
     large_payloads.admit(large_payloads.MAX_WAITING_BYTES + 1)
@@ -123,6 +149,8 @@ async def test_rejects_concurrent_work_over_memory_limit(tmp_path):
         with pytest.raises(Saturated):
             large_payloads.admit(LONG)
         large_payloads.admit(MIDDLING)
+        with acting_as("other"):
+            large_payloads.admit(LONG)
     finally:
         await asyncio.to_thread(pipe.write_bytes, b"")  # ends the work
     await working

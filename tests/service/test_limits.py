@@ -187,7 +187,12 @@ def test_build_rate_allows_burst_then_refills(total, each, turns):
         "third_party",
         "for tenant a: 2 builds or function changes",
     ),
-    ((UNLIMITED, UNLIMITED, Rate(2, 3)), RateLimits.admit_event, "source", 'for source "a": 2 events'),
+    (
+        (UNLIMITED, UNLIMITED, Rate(2, 3)),
+        lambda limits, *event: limits.admit_event("t", *event),
+        "source",
+        'for source "a": 2 events',
+    ),
 )
 def test_duplicates_are_free_and_rejections_have_retry_after(rates, count, limit, words):
     limits = RateLimits(*rates[:2], clock := Clock(), rates[2])

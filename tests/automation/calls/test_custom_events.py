@@ -44,7 +44,7 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
     subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require_loaded.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Subscription('[{"type": "order.paid"}]')))
     broker.error = refusal
-    events = CustomEventRouter(subscribers, Mock(), broker, watcher, FunctionTriggers(trigger), letters)
+    events = CustomEventRouter(subscribers, Mock(), delayed_events(), broker, watcher, FunctionTriggers(trigger), letters)
     with contextlib.closing(events):
         try:
             return await events.route(parse_dead_letter(message[0].items(), message[1]), TRACE), broker.sent

@@ -1,0 +1,161 @@
+"""Publishes the events of a response later, if they exceed the tenant's quota or are many.
+
+The handler has finished, so it cannot be told to slow down. To wait inside the request would hold one of the
+Broker's deliveries, which all tenants share. The events are therefore stored, and a periodic task publishes
+them at the quota's rate. If a replica exits, the next one repeats at most one batch, under the same IDs.
+"""
+
+import asyncio
+import datetime
+import json
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, Protocol
+from urllib.parse import quote, unquote
+
+from automation.events.http_binding import STRUCTURED
+from automation.outbox.cloudevents import Message
+from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLease
+from automation.ports import ObjectStore
+from automation.requesters import PLATFORM, requester
+from automation.threads import BoundedExecutor
+from kn_common.state_storage.system import System
+
+TASK: Final = "delayed-events"
+IDLE_SECONDS: Final = 30.0
+MAX_IMMEDIATE_EVENTS: Final = 50
+"""How many events of one response are published before the response is acknowledged."""
+
+_FOLDER: Final = "runs/delayed-events/"
+"""Objects are `TENANT/TIME/ID/NUMBER`, and expire with the records of runs."""
+_BATCH_EVENTS: Final = 500
+_BATCH_BYTES: Final = 2**20
+_BUSY_SECONDS: Final = 0.1
+_LEASE_TIME: Final = datetime.timedelta(seconds=20)
+
+
+class Allowance(Protocol):
+    """The quota `eventsPerSecond`."""
+
+    def __call__(self, tenant_id: str, count: int, *, leaves_room: bool) -> int:
+        """Charge as many of these events as fit now, and return their number.
+
+        With `leaves_room`, half of the burst stays free for the tenant's other events.
+        """
+
+
+def _allow_all(tenant_id: str, count: int, *, leaves_room: bool) -> int:
+    return count
+
+
+@dataclass
+class _Batch:
+    key: str
+    unsent: deque[bytes]
+
+
+class DelayedEvents:
+    """Use it from one event loop. Its coroutines raise PlatformError."""
+
+    def __init__(
+        self,
+        objects: ObjectStore,
+        cursor: TaskCursor,
+        send_soon: Callable[[], None],
+        clock: Callable[[], datetime.datetime],
+        system: System,
+    ) -> None:
+        self.allowance: Allowance = _allow_all
+        """The HTTP service sets it."""
+        self._objects = objects
+        self._lease = TaskLease(cursor, clock, _LEASE_TIME, system)
+        self._send_soon = send_soon
+        self._clock = clock
+        self._system = system
+        self._threads = BoundedExecutor(what="responses with many events are being stored", system=system)
+        self._batches: dict[str, _Batch] = {}
+        """The batch that is being published, by tenant ID."""
+        self._busy_until = clock()
+
+    async def delay_excess(self, tenant_id: str, events: Sequence[Message]) -> Sequence[Message]:
+        """Return the structured events that may be published now, and store the others."""
+        count = self.allowance(tenant_id, min(len(events), MAX_IMMEDIATE_EVENTS), leaves_room=False)
+        if excess := events[count:]:
+            await self._threads.run(partial(self._store, tenant_id, excess), requester(tenant_id))
+            self._send_soon()
+        return events[:count]
+
+    async def publish(self, send: Callable[[Message], None], should_stop: ShouldStop) -> int:
+        """Publish each tenant's next events with `send`, which runs in a thread. Return their number."""
+        oldest = await self._threads.run(lambda: dict(self._list_oldest()), PLATFORM)
+        if oldest:  # Other replicas cannot wake this one, so it stays alert for as long as it has the lease.
+            self._busy_until = self._clock() + _LEASE_TIME
+        has_lease = await self._threads.run(self._lease.try_acquire, PLATFORM) if oldest else False
+        if should_stop() or not has_lease:
+            self._batches.clear()
+            return 0
+        self._batches = {
+            tenant_id: batch for tenant_id, batch in self._batches.items() if tenant_id in oldest
+        }
+        return sum(await asyncio.gather(*(self._continue(*entry, send) for entry in oldest.items())))
+
+    def next_interval(self) -> float | None:
+        """Return a shorter interval while events are waiting, or were a moment ago."""
+        if self._batches:
+            return _BUSY_SECONDS
+        return 1.0 if self._clock() < self._busy_until else None
+
+    def close(self) -> None:
+        """Release threads."""
+        self._threads.close()
+
+    async def _continue(self, tenant_id: str, key: str, send: Callable[[Message], None]) -> int:
+        with Isolated("failed to publish delayed events", kl_third_party=tenant_id):
+            batch, tenant = self._batches.get(tenant_id), requester(tenant_id)
+            if batch is None or not batch.unsent:
+                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), tenant)
+            count = self.allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
+            await self._threads.run(partial(self._send, batch, count, send), tenant)
+            return count
+        return 0
+
+    def _store(self, tenant_id: str, events: Sequence[Message]) -> None:
+        folder = f"{_folder_of(tenant_id)}{self._clock():%Y%m%dT%H%M%S.%f}/{self._system.uuid().hex}/"
+        for number, bodies in enumerate(_split(events)):
+            self._objects.put(f"{folder}{number:06}", json.dumps(bodies).encode(), "application/json")
+
+    def _list_oldest(self) -> Iterator[tuple[str, str]]:
+        """Yield each tenant ID with the key of its oldest batch, without listing the others."""
+        after = ""
+        while key := next(self._objects.keys(_FOLDER, after), ""):
+            tenant_id = unquote(key.removeprefix(_FOLDER).partition("/")[0][1:])
+            yield tenant_id, key
+            after = f"{_folder_of(tenant_id)}~"
+
+    def _load(self, key: str) -> _Batch:
+        return _Batch(key, deque(body.encode() for body in json.loads(self._objects.get(key) or "[]")))
+
+    def _send(self, batch: _Batch, count: int, send: Callable[[Message], None]) -> None:
+        for _ in range(count):
+            send(Message(body=batch.unsent[0], content_type=STRUCTURED))
+            batch.unsent.popleft()
+        if not batch.unsent:
+            self._objects.delete(batch.key)
+
+
+def _folder_of(tenant_id: str) -> str:
+    """Return a tenant's folder. Without tenant isolation, the ID may be empty or any string."""
+    return f"{_FOLDER}_{quote(tenant_id[:200], safe='', errors='replace')}/"
+
+
+def _split(events: Sequence[Message]) -> Iterator[list[str]]:
+    bodies, size = list[str](), 0
+    for event in events:
+        if len(bodies) == _BATCH_EVENTS or size >= _BATCH_BYTES:
+            yield bodies
+            bodies, size = [], 0
+        bodies.append(event.body.decode())
+        size += len(event.body)
+    yield bodies
