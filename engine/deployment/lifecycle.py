@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Collection, Mapping
+from functools import partial
 
 from engine.deployment import resource_diff as plan
 from engine.deployment.delete_before_replace import DeleteBeforeReplace
@@ -18,6 +19,7 @@ from engine.state import urns
 from engine.state.snapshot import ResourceState, altered
 from engine.values import paths
 from engine.values.model import contains_unknown
+from kn_common.kubernetes_client import progress
 
 _SEED_BYTES = 32
 
@@ -101,9 +103,11 @@ class Lifecycle:
     def _check_inputs(self, new: ResourceState, olds: Properties, provider: Provider | None) -> ResourceState:
         if provider is None:
             return new
-        result = self._run.call(
-            provider.check, urn=new.urn, olds=olds, news=new.inputs, random_seed=os.urandom(_SEED_BYTES)
-        )
+        report = partial(self._run.events.diagnostic, severity="info", urn=new.urn)
+        with progress.receiving(partial(report, ephemeral=True), report):
+            result = self._run.call(
+                provider.check, urn=new.urn, olds=olds, news=new.inputs, random_seed=os.urandom(_SEED_BYTES)
+            )
         if result.failures:
             secrets = set(secret_strings(new.inputs))
             for failure in result.failures:

@@ -4,6 +4,7 @@
   schema.json       the package's schema, from which Pulumi generates SDKs for other languages
   provider          the lifecycle of a Function, for both engines
   inputs            validates and compares a Function's inputs
+  declarations      which functions the running program declares, for all of its providers
   connection        the provider's configuration, and its client of the control plane
   deployment        plans and deploys a Function with the CLI's code
   secret_variables  stores secret variables in the function's Secret

@@ -59,6 +59,8 @@ class Connection(Service):
         origins = {key: origin for key, origin in settings.origins.items() if key != "stage"}
         super().__init__(replace(settings, stage="", origins=origins), progress.report)
         self.canceled = canceled
+        self.configured_tenant: str = values.get("tenant") or ""
+        """The tenant in the provider's configuration. `settings` falls back to the shell and the context."""
         self.kube_context: str = values.get("kubeContext", "")
 
     def request(self, *args: Any, **kwargs: Any) -> Response:

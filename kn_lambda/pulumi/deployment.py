@@ -7,7 +7,7 @@ import io
 import json
 import threading
 from argparse import Namespace
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any, Final
@@ -17,8 +17,10 @@ from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
 from kn_common.kubernetes_client import progress
 from kn_lambda import git, rollout
+from kn_lambda.client import function_path
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
+from kn_lambda.durable_functions import infer_durable_spec
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
 from kn_lambda.function_checks import explain_rejection, find_warnings
@@ -29,6 +31,7 @@ from kn_lambda.plans import other_user_flag, send_change, show_plan
 from kn_lambda.pulumi.connection import Connection
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
 from kn_lambda.spec_variables import expand_secrets
+from kn_lambda.stage_overrides import apply_override
 from kn_lambda.uploads import find_current, pack_code, upload
 
 _EVENT_TYPE: Final = "function.deploy"
@@ -64,6 +67,12 @@ def hash_source(connection: Connection, name: str, inputs: Properties) -> str:
         return hash_json([code.sha256, file_spec, *sorted(secrets.items())])
 
 
+def read_spec(inputs: Properties) -> dict[str, Any]:
+    """Return the settings of function.yaml, overridden by the input `spec`. Raises CommandError."""
+    file_spec = read_source_manifest(inputs["path"], inputs.get("stage", "")).get("spec") or {}
+    return _merge(file_spec, inputs.get("spec", {}))
+
+
 def hash_json(value: Any) -> str:
     """Return a hash that does not depend on the order of keys."""
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
@@ -77,8 +86,19 @@ def delete_function(connection: Connection, name: str) -> None:
 class Deployment:
     """One deployment of a Function's inputs. Methods raise CommandError."""
 
-    def __init__(self, connection: Connection, name: str, inputs: Properties, *, preview: bool) -> None:
-        """Upload the code, which the control plane needs for a plan as well."""
+    def __init__(
+        self,
+        connection: Connection,
+        name: str,
+        inputs: Properties,
+        *,
+        preview: bool,
+        keeps_code: bool = False,
+    ) -> None:
+        """Upload the code, which the control plane needs for a plan as well.
+
+        With `keeps_code`, the deployed code takes the place of the folder's, if there is any.
+        """
         self._connection, self._name = connection, name
         self._folder, self._stage = _function_folder(inputs["path"]), inputs.get("stage", "")
         self._has_spec_input = bool(inputs.get("spec"))
@@ -101,10 +121,7 @@ class Deployment:
             unset=list(env),
         )
         output = self._output(progress.notify if preview else progress.report)
-        spec = _merge(
-            read_source_manifest(inputs["path"], inputs.get("stage", "")).get("spec") or {},
-            inputs.get("spec", {}),
-        )
+        spec = read_spec(inputs)
         # `unset` exempts the variables of function.yaml that the inputs override.
         require_secrets(flags, connection, name, {"flags": {}, "file": spec}, output)
         flags.unset = []
@@ -113,10 +130,15 @@ class Deployment:
         )
         report_missing_values(flags, name, [key for key in missing if key not in env], output)
         spec = apply_flags(expand_secrets(spec, secrets), flags, function_secret_name(name))
-        code, self._excluded = upload(flags, connection, name, spec, output)
+        code = _reuse_deployed_code(connection, name, spec) if keeps_code else None
+        self.deploys_folder = code is None
+        self._excluded: Sequence[str] = ()
+        if code is None:
+            code, self._excluded = upload(flags, connection, name, spec, output)
         tenant, function = name.split("/")
         metadata = {"namespace": tenant, "name": function}
-        self._data = {"metadata": metadata, "spec": {**spec, **code}, **git.commit_of(flags)}
+        commit = git.commit_of(flags) if self.deploys_folder else {}
+        self._data = {"metadata": metadata, "spec": {**spec, **code}, **commit}
 
     def plan(self) -> dict[str, Any]:
         """Return the control plane's plan. It rejects the same settings as the deployment."""
@@ -199,12 +221,33 @@ def _deploy_flags(**values: Any) -> Namespace:
 
 
 def _merge(base: Mapping[str, Any], overrides: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge maps recursively. Keys are sorted, because gRPC does not preserve their order."""
-    merged = dict(base)
-    for key, value in json.loads(json.dumps(overrides, sort_keys=True)).items():
-        are_maps = isinstance(value, dict) and isinstance(merged.get(key), dict)
-        merged[key] = _merge(merged[key], value) if are_maps else value
-    return merged
+    """Merge as for a stage's overrides. Keys are sorted, because gRPC does not preserve their order."""
+    return apply_override(base, json.loads(json.dumps(overrides, sort_keys=True)))
+
+
+def _reuse_deployed_code(connection: Connection, name: str, spec: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Upload the deployed code again, and return its `spec` fields. Return None if no revision has worked.
+
+    The event that replaces all settings needs a source. The control plane does not rebuild unchanged code.
+    """
+    current = find_current(connection, name)
+    working = [each for each in current.get("revisions", ()) if each["ready_at"] and not each["failure"]]
+    if not working:
+        return None
+    path = function_path(name, "revisions", working[0]["revision"], "code")
+    archive = connection.request("GET", path, accept=(404,))
+    if archive.status == 404:
+        raise CommandError(
+            f"ignore_changes covers the code of {name}, but the control plane does not have the deployed "
+            "code; deploy it again with kn-lambda, or remove that option",
+            Exit.USAGE_ERROR,
+        )
+    path = function_path(name, "code", hashlib.sha256(archive.body).hexdigest())
+    stored = connection.request(
+        "PUT", path, archive.body, headers={"Content-Type": "application/gzip"}
+    ).json()
+    durable, _ = infer_durable_spec(spec, "", current["configuration"])
+    return {"source": {"type": "s3", "s3": {key: stored[key] for key in ("bucket", "key")}}, **durable}
 
 
 def _reject_pending(connection: Connection, name: str, reply: Mapping[str, Any]) -> None:

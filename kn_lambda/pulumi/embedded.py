@@ -1,7 +1,10 @@
 """Gives the provider to the built-in engine, which runs it in the same process as the program."""
 
+from functools import partial
+
 from engine.errors import Unsupported
 from engine.provider import ProviderFactory
+from kn_lambda.pulumi.declarations import Declarations
 from kn_lambda.pulumi.platform_imports import make_importable
 
 
@@ -13,4 +16,4 @@ def provider_factory() -> ProviderFactory:
         raise Unsupported(f"{error}, or use Pulumi's CLI") from error
     from kn_lambda.pulumi.provider import FunctionProvider
 
-    return FunctionProvider
+    return partial(FunctionProvider, Declarations())  # A factory lasts for one command.

@@ -1,6 +1,6 @@
 """Validates and compares the inputs of a Function."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
@@ -11,11 +11,17 @@ from kn_lambda.spec_variables import find_variable_problems
 
 INPUT_TYPES: Final = {"path": str, "env": dict, "spec": dict, "name": str, "tenant": str, "stage": str}
 SOURCE_HASH: Final = "sourceHash"
-"""The input that the provider adds: a hash of the code and function.yaml. A refresh removes it on drift."""
+"""The input that the provider adds: a hash of the code and function.yaml. A refresh removes it on drift.
+
+The output of this name is the hash that was deployed, or empty after drift. It differs from the input while
+changes are ignored, because the engines record the new inputs of an unchanged resource.
+"""
 IDENTITY: Final[tuple[str, ...]] = ("name", "tenant", "stage")
 """The inputs that identify a function. A change replaces it."""
 _RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
 """Sections of `spec`, with the inputs that set them."""
+_SOURCE_PATHS: Final = frozenset({"path", SOURCE_HASH, "source_hash", "*"})
+"""The entries of `ignore_changes` that cover the code."""
 
 
 def normalize(inputs: Properties) -> Properties:
@@ -70,12 +76,28 @@ def _variable_problem(name: str, value: Any) -> str:
     return _type_problem(f"env.{name}", value, str)
 
 
-def compare(olds: Properties, news: Properties) -> DiffResult:
+def ignores_source(ignore_changes: Iterable[str]) -> bool:
+    """Return whether the resource option `ignore_changes` covers the code.
+
+    The engines apply the option to the program's inputs, which the hash of the code is not one of.
+    """
+    return not _SOURCE_PATHS.isdisjoint(ignore_changes)
+
+
+def with_deployed_hash(inputs: Properties, outputs: Properties) -> Properties:
+    """Return recorded inputs with the hash of the source that was deployed, if it still is."""
+    deployed = unwrap(outputs).get(SOURCE_HASH, inputs.get(SOURCE_HASH))
+    others = {key: value for key, value in inputs.items() if key != SOURCE_HASH}
+    return {**others, SOURCE_HASH: deployed} if deployed else others
+
+
+def compare(olds: Properties, news: Properties, ignore_changes: Iterable[str] = ()) -> DiffResult:
     """Compare checked inputs.
 
     `path` is ignored, because the hash covers the content. A variable that becomes secret is a change.
     """
-    changes = _differences(olds, news, (*IDENTITY, "spec", SOURCE_HASH))
+    source = () if ignores_source(ignore_changes) else (SOURCE_HASH,)
+    changes = _differences(olds, news, (*IDENTITY, "spec", *source))
     old_env, new_env = olds.get("env", {}), news.get("env", {})
     if isinstance(old_env, dict) and isinstance(new_env, dict):
         variables = _differences(old_env, new_env, tuple(sorted({*old_env, *new_env})))

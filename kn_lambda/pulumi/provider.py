@@ -6,7 +6,8 @@ other providers do, so a change by someone else is detected only by a refresh.
 
 import contextlib
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from components import stages
@@ -29,14 +30,24 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.output import sanitize_lines
 from kn_lambda.pulumi.connection import Connection, check_config
+from kn_lambda.pulumi.declarations import Declaration, Declarations
 from kn_lambda.pulumi.deployment import (
     Deployment,
     delete_function,
     hash_json,
     hash_source,
     read_source_manifest,
+    read_spec,
 )
-from kn_lambda.pulumi.inputs import IDENTITY, SOURCE_HASH, compare, find_failures, normalize
+from kn_lambda.pulumi.inputs import (
+    IDENTITY,
+    SOURCE_HASH,
+    compare,
+    find_failures,
+    ignores_source,
+    normalize,
+    with_deployed_hash,
+)
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
 
@@ -44,10 +55,14 @@ from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
 class FunctionProvider:
     """The provider of the package `kn-lambda`. `engine.provider.Provider` documents its methods."""
 
-    def __init__(self) -> None:
+    def __init__(self, declarations: Declarations | None = None) -> None:
+        """`declarations` are shared with the program's other providers."""
+        self._declarations = declarations or Declarations()
         self._config: Properties = {}
         self._canceled = threading.Event()
         self._urns_by_name: dict[str, str] = {}
+        self._recorded_tenants: dict[str, str] = {}
+        """Tenants by URN. The second check of a replaced resource does not get its recorded inputs."""
 
     def check_config(self, urn: str, olds: Properties, news: Properties) -> CheckResult:
         """Validate the configuration."""
@@ -73,6 +88,7 @@ class FunctionProvider:
         parsed = urns.parse(urn)
         if parsed.type != FUNCTION_TYPE:
             raise ProviderError(f"unknown resource type {parsed.type}; this package has only {FUNCTION_TYPE}")
+        _warn_about_empty_target(news, self._config)
         inputs = normalize(news)
         if failures := tuple(find_failures(inputs)):
             return CheckResult(inputs=inputs, failures=failures)
@@ -82,16 +98,42 @@ class FunctionProvider:
             else:
                 metadata = read_source_manifest(inputs["path"]).get("metadata") or {}
             inputs.setdefault("name", metadata.get("name") or parsed.name)
-            inputs.setdefault("tenant", metadata.get("namespace") or connection.settings.third_party)
+            if "tenant" in olds:
+                self._recorded_tenants[urn] = olds["tenant"]
+            declared = inputs.get("tenant", metadata.get("namespace") or connection.configured_tenant or None)
+            inputs["tenant"] = self._select_default_tenant(connection, urn) if declared is None else declared
             if failure := _check_identity(inputs):
                 return CheckResult(inputs=inputs, failures=(failure,))
             if not _is_source_known(inputs):
                 return CheckResult(inputs={**inputs, SOURCE_HASH: UNKNOWN})
             name = connection.qualify_name(_full_name(inputs))
+            self._declarations.add(
+                Declaration(
+                    urn=urn,
+                    namespace=connection.fetch_namespace(),
+                    name=name,
+                    is_new=not olds,
+                    has_default_tenant=declared is None,
+                )
+            )
             if (other := self._urns_by_name.setdefault(name, urn)) != urn:
                 reason = f"the resource {urns.parse(other).name!r} also declares {name}; set a different name"
                 return CheckResult(inputs=inputs, failures=(CheckFailure("name", reason),))
-            return CheckResult(inputs={**inputs, SOURCE_HASH: hash_source(connection, name, inputs)})
+            # Only `ignore_changes` copies the recorded hash into the new inputs.
+            is_ignored = SOURCE_HASH in olds and news.get(SOURCE_HASH) == olds[SOURCE_HASH]
+            source_hash = olds[SOURCE_HASH] if is_ignored else hash_source(connection, name, inputs)
+            return CheckResult(inputs={**inputs, SOURCE_HASH: source_hash})
+
+    def _select_default_tenant(self, connection: Connection, urn: str) -> str:
+        """Return the tenant of a function whose program and stack name none. It never changes later."""
+        default = connection.settings.third_party
+        tenant = self._recorded_tenants.get(urn, default)
+        if default and tenant != default:
+            progress.notify(
+                f"warning: the function stays in tenant {tenant}, although the default tenant is {default}; "
+                "to move it, set the input tenant or kn-lambda:tenant"
+            )
+        return tenant
 
     def diff(
         self,
@@ -106,19 +148,22 @@ class FunctionProvider:
         """Compare the inputs. Fails if the function belongs to another environment."""
         with self._connect(news) as connection:
             _require_same_environment(connection, id, old_outputs)
-        return compare(old_inputs, news)
+        return compare(with_deployed_hash(old_inputs, old_outputs), news, ignore_changes)
 
     def create(
         self, *, urn: str, inputs: Properties, timeout: float | None = None, preview: bool = False
     ) -> CreateResult:
         """Deploy a function that does not exist yet."""
         with self._connect(inputs) as connection:
+            for declaration in self._declarations.read():
+                if declaration.urn == urn:  # From now on, no deletion makes room for this resource.
+                    self._declarations.add(replace(declaration, is_new=False))
             name = "" if contains_unknown([inputs.get(key) for key in IDENTITY]) else _full_name(inputs)
             if name and _exists(connection.find(function_path(name))):
                 message = (
-                    f"the function {name} already exists. To manage it with this resource, set the resource "
-                    f'option import_="{name}". If you renamed the resource, add an alias. To replace the '
-                    "function, set delete_before_replace"
+                    f"the function {name} already exists. If you renamed or moved the resource, add an "
+                    "alias. To manage an existing function with this resource, set the resource option "
+                    f'import_="{name}". To replace the function, set delete_before_replace'
                 )
                 if not preview:  # A preview cannot tell whether a replacement deletes the function first.
                     raise ProviderError(message)
@@ -140,10 +185,15 @@ class FunctionProvider:
         preview: bool = False,
     ) -> Properties:
         """Deploy the function again."""
+        keeps_code = ignores_source(ignore_changes)
+        old_outputs = {
+            **old_outputs,
+            SOURCE_HASH: with_deployed_hash(old_inputs, old_outputs).get(SOURCE_HASH, ""),
+        }
         with self._connect(news) as connection:
             if preview:
-                return _preview(connection, news, old_outputs)
-            return _deploy(connection, news, old_outputs, timeout)
+                return _preview(connection, news, old_outputs, keeps_code=keeps_code)
+            return _deploy(connection, news, old_outputs, timeout, keeps_code=keeps_code)
 
     def delete(
         self,
@@ -154,9 +204,18 @@ class FunctionProvider:
         old_outputs: Properties,
         timeout: float | None = None,
     ) -> None:
-        """Delete the function, and then its secret variables."""
+        """Delete the function, and then its secret variables, unless the program still declares it."""
         with self._connect(old_inputs) as connection:
             _require_same_environment(connection, id, old_outputs)
+            namespace = connection.fetch_namespace()
+            declared = [each for each in self._declarations.read() if each.namespace == namespace]
+            if owner := _find_owner(declared, urn, id):
+                resource = urns.parse(owner.urn).name
+                progress.notify(
+                    f"warning: {id} is not deleted, because the resource {resource!r} declares it"
+                )
+                return
+            _reject_move_by_default_tenant(declared, id)
             function = connection.find(function_path(id))
             if _exists(function):
                 delete_function(connection, id)
@@ -191,6 +250,8 @@ class FunctionProvider:
             )
             # An import reads no variables. The state would have them in plain text, even if they are secret.
             kept = {key: value for key, value in inputs.items() if key != SOURCE_HASH or is_unchanged}
+            if SOURCE_HASH in outputs or not is_unchanged:
+                live[SOURCE_HASH] = outputs[SOURCE_HASH] if is_unchanged else ""
             identity = {key: live[key] for key in IDENTITY if key in live}
             return ReadResult(id=name, inputs={**kept, **identity}, outputs=live)
 
@@ -211,18 +272,64 @@ class FunctionProvider:
                 raise ProviderError(str(error)) from None
 
 
-def _preview(connection: Connection, inputs: Properties, old_outputs: Properties) -> Properties:
+def _warn_about_empty_target(inputs: Properties, config: Properties) -> None:
+    """Warn about empty values that select a target. They are often variables that were not set."""
+    if inputs.get("stage") == "":
+        progress.notify(
+            f"warning: stage is empty, so the function is deployed to {stages.PRODUCTION}; if that is "
+            f'intended, omit stage or set it to "{stages.PRODUCTION}"'
+        )
+    for key in ("context", "server", "tenant"):
+        if unwrap(config.get(key)) == "":
+            progress.notify(f"warning: the provider's {key} is empty, so the default applies; set or omit it")
+
+
+def _find_owner(declared: Sequence[Declaration], urn: str, name: str) -> Declaration | None:
+    """Return the declaration that keeps a function when the resource `urn` is deleted, if there is one.
+
+    A resource may delete its own function in order to create it again, for `delete_before_replace`.
+    """
+    return next(
+        (each for each in declared if each.name == name and not (each.urn == urn and each.is_new)), None
+    )
+
+
+def _reject_move_by_default_tenant(declared: Sequence[Declaration], name: str) -> None:
+    """Protect a function whose successor is in another tenant only because of the shell or the context.
+
+    A resource without recorded inputs cannot keep its tenant. That is the case after a rename without an
+    alias, and with `--replace`.
+    """
+    tenant_id, function = name.split("/")
+    tenant, stage = stages.split_tenant(tenant_id)
+    for each in declared:
+        other_id, other_function = each.name.split("/")
+        is_successor = (other_function, stages.stage_of(other_id)) == (function, stage)
+        if each.has_default_tenant and is_successor and other_id != tenant_id:
+            raise ProviderError(
+                f"{name} is not deleted, because the resource {urns.parse(each.urn).name!r} declares "
+                f"{each.name} only through the default tenant of the shell or the context. To keep the "
+                f'function, set tenant="{tenant}" on that resource. To delete it, set '
+                f' tenant="{stages.owner_of(other_id)}"'
+            )
+
+
+def _preview(
+    connection: Connection, inputs: Properties, old_outputs: Properties, *, keeps_code: bool = False
+) -> Properties:
     """Show the control plane's plan, and return the outputs that are known before the deployment."""
     outputs = {
-        **dict.fromkeys(("url", "publicUrl", "revision", "revisionHash", "secretName"), UNKNOWN),
+        **dict.fromkeys(("url", "publicUrl", "revision", "revisionHash", "secretName", SOURCE_HASH), UNKNOWN),
         **{key: inputs[key] for key in IDENTITY if key in inputs},
         "namespace": connection.fetch_namespace(),
         **({"url": old_outputs["url"]} if old_outputs.get("url") else {}),
     }
+    if _is_source_known(inputs):
+        outputs["publicUrl"] = _predict_public_url(inputs, old_outputs)
     if not _is_source_known(inputs) or unwrap(inputs.get("env")) is UNKNOWN:
         progress.notify("no plan is available, because some inputs are not known yet")
         return outputs
-    deployment = Deployment(connection, _full_name(inputs), inputs, preview=True)
+    deployment = Deployment(connection, _full_name(inputs), inputs, preview=True, keeps_code=keeps_code)
     try:
         deployment.show(deployment.plan())
     except CommandError as error:
@@ -233,8 +340,20 @@ def _preview(connection: Connection, inputs: Properties, old_outputs: Properties
     return outputs
 
 
+def _predict_public_url(inputs: Properties, old_outputs: Properties) -> Any:
+    """Return the public URL after an update. It is unknown only while the function becomes public."""
+    http = read_spec(inputs).get("http")
+    is_public = isinstance(http, dict) and http.get("public")
+    return (old_outputs.get("publicUrl") or UNKNOWN) if is_public else ""
+
+
 def _deploy(
-    connection: Connection, inputs: Properties, old_outputs: Properties, timeout: float | None
+    connection: Connection,
+    inputs: Properties,
+    old_outputs: Properties,
+    timeout: float | None,
+    *,
+    keeps_code: bool = False,
 ) -> Properties:
     """Deploy the inputs and return the outputs.
 
@@ -245,16 +364,17 @@ def _deploy(
     outputs = _base_outputs(connection, name, unwrap(old_outputs))
     if secret_values(inputs):
         outputs["secretName"] = function_secret_name(name)
-    deployment = Deployment(connection, name, inputs, preview=False)
+    deployment = Deployment(connection, name, inputs, preview=False, keeps_code=keeps_code)
     deployment.plan()  # Reject invalid settings while nothing has changed yet.
     try:
         function = deployment.apply(timeout)
         outputs |= _function_outputs(function)
+        outputs[SOURCE_HASH] = (inputs if deployment.deploys_folder else old_outputs)[SOURCE_HASH]
         if outputs["secretName"] and not function.get("parked"):  # A pending change may need other values.
             SecretVariables(connection, name).prune(function["revisions"])
     except CommandError as error:
         # Without a hash, a refresh cannot mistake the function for the one that the program declares.
-        partial = {**outputs, "revisionHash": ""}
+        partial = {**outputs, "revisionHash": "", SOURCE_HASH: ""}
         raise PartialFailure(id=name, outputs=partial, reasons=(_describe(error),)) from None
     return outputs
 

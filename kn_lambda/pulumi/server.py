@@ -27,6 +27,7 @@ from components.version import VERSION
 from engine.provider import CheckResult, DiffResult, PartialFailure, Properties, ProviderError
 from engine.values.wire import from_struct, to_struct
 from kn_common.kubernetes_client import progress
+from kn_lambda.pulumi.declarations import SharedDeclarations
 from kn_lambda.pulumi.provider import FunctionProvider
 
 _SCHEMA: Final = Path(__file__).with_name("schema.json")
@@ -40,10 +41,11 @@ _PARENT_POLL_SECONDS: Final = 1
 
 def serve(engine_address: str) -> None:
     """Serve until a signal arrives or Pulumi's CLI exits."""
-    provider, stopped, parent = FunctionProvider(), threading.Event(), os.getppid()
+    declarations = SharedDeclarations(engine_address)
+    provider, stopped, parent = FunctionProvider(declarations), threading.Event(), os.getppid()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stopped.set())
-    with grpc.insecure_channel(engine_address) as channel:
+    with contextlib.closing(declarations), grpc.insecure_channel(engine_address) as channel:
         server = grpc.server(ThreadPoolExecutor(_MAX_CONCURRENT_CALLS))
         servicer = _Servicer(provider, engine_pb2_grpc.EngineStub(channel))
         provider_pb2_grpc.add_ResourceProviderServicer_to_server(servicer, server)
@@ -100,7 +102,11 @@ class _Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     def Diff(self, request: Any, context: Any) -> Any:
         with self._reporting(request.urn, context):
-            result = self._provider.diff(**_recorded(request, request.olds), news=from_struct(request.news))
+            result = self._provider.diff(
+                **_recorded(request, request.olds),
+                news=from_struct(request.news),
+                ignore_changes=tuple(request.ignoreChanges),
+            )
         return _diff_response(result)
 
     def Create(self, request: Any, context: Any) -> Any:
@@ -117,6 +123,7 @@ class _Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 **_recorded(request, request.olds),
                 news=from_struct(request.news),
                 timeout=request.timeout,
+                ignore_changes=tuple(request.ignoreChanges),
                 preview=request.preview,
             )
         return provider_pb2.UpdateResponse(properties=to_struct(outputs))

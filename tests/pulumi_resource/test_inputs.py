@@ -4,6 +4,7 @@ import inspect
 import json
 import socket
 import sys
+import tempfile
 
 import pytest
 from pulumi.runtime.proto import provider_pb2
@@ -14,6 +15,7 @@ from engine.values import UNKNOWN, Secret
 from engine.values.wire import from_struct, to_struct
 from kn_lambda.pulumi import Function, Provider
 from kn_lambda.pulumi.connection import CONFIG_KEYS, check_config
+from kn_lambda.pulumi.declarations import Declaration, SharedDeclarations
 from kn_lambda.pulumi.embedded import provider_factory
 from kn_lambda.pulumi.inputs import INPUT_TYPES, compare
 from kn_lambda.pulumi.provider import FunctionProvider
@@ -134,6 +136,22 @@ def test_diff(change, detailed):
 
     assert {path: item.kind for path, item in result.detailed.items()} == detailed
     assert result.changes == bool(detailed)
+
+
+def test_declarations_are_shared_within_a_run_while_their_process_lives(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    writer, reader, other_run = (SharedDeclarations(f"127.0.0.1:{port}") for port in (1, 1, 11))
+    declaration = Declaration(urn=URN, namespace="n", name="a/shop", is_new=False, has_default_tenant=False)
+
+    writer.add(declaration)
+    assert (reader.read(), other_run.read()) == ([declaration], [])
+
+    [path] = tmp_path.iterdir()
+    content = path.read_text()
+    writer.close()
+    assert not path.exists()
+    path.write_text(content)  # A killed process leaves its file.
+    assert reader.read() == []
 
 
 def test_prune_keeps_values_of_revisions_and_of_users():
