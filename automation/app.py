@@ -7,7 +7,14 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import audit_log, event_processor, pending_plan_index, secret_rotation, tenant_usage
+from automation import (
+    audit_log,
+    event_processor,
+    pending_plan_index,
+    secret_rotation,
+    temporary_only,
+    tenant_usage,
+)
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
@@ -263,6 +270,7 @@ class Automation:
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
         try:
+            temporary_only.check_event(event, self.deps)
             with self.stages.admit(event) as (admitted, notes):
                 return event_processor.process_event(admitted, superseded, self.deps).with_notes(notes)
         finally:
@@ -423,7 +431,7 @@ class Automation:
         """
         if self.deps.settings.environment == "local":
             return True
-        pods = await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(None, address), address)
+        pods = await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(None, address), requester(address))
         return any(
             FunctionId.from_labels(pod).third_party_id == third_party_id
             and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])

@@ -43,7 +43,7 @@ class InvalidEvent(PlatformError):
 
 
 class EventNotAllowed(InvalidEvent):
-    """A function may not publish or return this event."""
+    """The sender may not send this event. For a function, that means to publish or return it."""
 
     status = 403
     error_type = "forbidden"

@@ -1,12 +1,19 @@
-"""API tokens that users create at run time. All replicas share one document with their hashes."""
+"""API tokens that users create at run time. All replicas share one document with their hashes.
+
+The document has one record for each token ID. Every release rejects a token whose record has an unknown
+field, and preserves the entries that it cannot read. So a restriction is a field of the record, where an
+earlier release cannot ignore it. The creators are in an entry of their own, so that such a release still
+accepts these tokens.
+"""
 
 import asyncio
 import contextlib
 import json
 import math
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
 from automation.requesters import requester
@@ -19,8 +26,12 @@ CACHE_SECONDS: Final = 2.0
 MIN_READ_INTERVAL_SECONDS: Final = 0.25
 """Minimum time between reads, because anyone can cause one by sending an unknown token."""
 MAX_TOKENS: Final = 1500
-"""The largest tokens take 600 bytes each, and a ConfigMap holds 1 MiB."""
+"""The largest tokens take 690 bytes each, and a ConfigMap holds 1 MiB."""
 _MAX_WRITE_ATTEMPTS: Final = 5
+_CREATORS: Final = "creators"
+"""The document's entry with the creator of each token, by the token's ID."""
+
+T = TypeVar("T")
 
 
 class TokenStorage(Protocol):
@@ -50,11 +61,39 @@ class StoredToken:
     tenant: str
     created_by: str
     created_at: str
+    temporary_only: bool = False
+    """Whether the token may change only temporary stages."""
+    creator: str = ""
+    """The ID of the stored token that created this one, or the fingerprint of the stack's token.
+
+    It is empty if an earlier release created the token.
+    """
+
+    @property
+    def has_stored_creator(self) -> bool:
+        """Whether another stored token created this one. Only their names contain a slash."""
+        return "/" in self.created_by
 
     @property
     def full_name(self) -> str:
         """The name with the issuer's, so that nobody can create a token with the name of someone else."""
         return f"{self.issuer}/{self.name}"
+
+
+def parse_tokens(document: str) -> dict[str, StoredToken]:
+    """Return the tokens of a document by ID. Raises DependencyUnavailable."""
+    return _to_tokens(*_parse_document(document))
+
+
+def find_descendants(tokens: Mapping[str, StoredToken], token_id: str) -> list[StoredToken]:
+    """Return the tokens that a token has created, directly or through other tokens."""
+    children = defaultdict[str, list[StoredToken]](list)
+    for token in tokens.values():
+        children[token.creator].append(token)
+    descendants = children.pop(token_id, [])
+    for token in descendants:  # The list grows while it is read.
+        descendants += children.pop(token.id, [])
+    return descendants
 
 
 class StoredTokens:
@@ -99,18 +138,14 @@ class StoredTokens:
 
     async def read_all(self) -> Mapping[str, StoredToken]:
         """Return the current tokens by ID. Raises PlatformError."""
-        records, _ = await self._threads.run(self._read_records, requester())
-        tokens = {}
-        for token_id, record in records.items():
-            # An unknown field may be a restriction of a later release, so such a token is not accepted.
-            with contextlib.suppress(TypeError):
-                tokens[token_id] = StoredToken(**record)
-        return tokens
+        return await self._threads.run(lambda: parse_tokens(self._storage.read()[0]), requester())
 
     async def add(self, token: StoredToken, *, dry_run: bool = False) -> None:
         """Store a token. Raises InvalidEvent if a limit is reached, or another PlatformError."""
 
-        def add_record(records: dict[str, Any]) -> None:
+        def add_record(records: dict[str, Any], creators: dict[str, str]) -> None:
+            if token.has_stored_creator and token.creator not in records:
+                raise InvalidEvent(f"{token.created_by} has been revoked, so it cannot create a token")
             if tenant := stages.owner_of(token.tenant):
                 others = sum(
                     stages.includes(tenant, str(record.get("tenant"))) for record in records.values()
@@ -120,34 +155,63 @@ class StoredTokens:
                 raise InvalidEvent(
                     f"the limit of {MAX_TOKENS} tokens per environment is reached; revoke unused tokens"
                 )
-            records[token.id] = vars(token)
+            records[token.id] = record = dict(vars(token))
+            creators[token.id] = record.pop("creator")
+            if not token.temporary_only:
+                del record["temporary_only"]
 
         await self._update(add_record, dry_run=dry_run)
 
-    async def remove(self, token_id: str) -> None:
-        """Delete a token, if it exists. Raises PlatformError."""
-        await self._update(lambda records: records.pop(token_id, None), dry_run=False)
-        async with self._reading:  # A read in progress may still return the token.
-            self._tokens = {key: token for key, token in self._tokens.items() if key != token_id}
+    async def remove(self, token_id: str) -> list[StoredToken]:
+        """Delete a token and its descendants, and return the latter. Raises PlatformError."""
+
+        def remove_records(records: dict[str, Any], creators: dict[str, str]) -> list[StoredToken]:
+            descendants = find_descendants(_to_tokens(records, creators), token_id)
+            for removed_id in (token_id, *(token.id for token in descendants)):
+                records.pop(removed_id, None)
+            return descendants
+
+        descendants = await self._update(remove_records, dry_run=False)
+        removed = {token_id, *(token.id for token in descendants)}
+        async with self._reading:  # A read in progress may still return the tokens.
+            self._tokens = {key: token for key, token in self._tokens.items() if key not in removed}
+        return descendants
 
     def close(self) -> None:
         """Release threads. The storage stays open."""
         self._threads.close()
 
-    async def _update(self, change: Callable[[dict[str, Any]], object], *, dry_run: bool) -> None:
-        def update() -> None:
+    async def _update(self, change: Callable[[dict[str, Any], dict[str, str]], T], *, dry_run: bool) -> T:
+        def update() -> T:
             for _ in range(_MAX_WRITE_ATTEMPTS):
-                records, version = self._read_records()
-                change(records)
-                if dry_run or self._storage.write(json.dumps(records, separators=(",", ":")), version):
-                    return
+                document, version = self._storage.read()
+                records, creators = _parse_document(document)
+                result = change(records, creators)
+                if dry_run or self._storage.write(_format_document(records, creators), version):
+                    return result
             raise StackBusy("other requests are changing the tokens; retry shortly")
 
-        await self._threads.run(update, requester())
+        return await self._threads.run(update, requester())
 
-    def _read_records(self) -> tuple[dict[str, Any], str]:
-        document, version = self._storage.read()
-        try:
-            return dict(json.loads(document or "{}")), version
-        except (ValueError, TypeError) as error:
-            raise DependencyUnavailable("the stored tokens are not a valid JSON object") from error
+
+def _parse_document(document: str) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the records and the creators, both by token ID."""
+    try:
+        records = dict(json.loads(document or "{}"))
+        return records, dict(records.pop(_CREATORS, {}))
+    except (ValueError, TypeError) as error:
+        raise DependencyUnavailable("the stored tokens are not a valid JSON object") from error
+
+
+def _format_document(records: Mapping[str, Any], creators: Mapping[str, str]) -> str:
+    current = {token_id: creator for token_id, creator in creators.items() if token_id in records}
+    return json.dumps({**records, _CREATORS: current}, separators=(",", ":"))
+
+
+def _to_tokens(records: Mapping[str, Any], creators: Mapping[str, str]) -> dict[str, StoredToken]:
+    tokens = {}
+    for token_id, record in records.items():
+        # An unknown field may be a restriction of a later release, so such a token is not accepted.
+        with contextlib.suppress(TypeError):
+            tokens[token_id] = StoredToken(**record, creator=creators.get(token_id, ""))
+    return tokens

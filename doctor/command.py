@@ -28,6 +28,7 @@ from doctor import (
     public_addresses,
     secrets_at_rest,
     tenant_isolation,
+    token_creators,
     volumes,
 )
 from doctor.cluster import Cluster, Manifest
@@ -68,6 +69,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "Secrets at rest": secrets_at_rest.check_encryption,
     "environment": environment.check_objects,
     tenant_isolation.SUBJECT: tenant_isolation.check,
+    token_creators.SUBJECT: token_creators.check,
     "public functions": outdated_wrappers.check,
 }
 

@@ -51,7 +51,7 @@ COMMANDS = {
     "token": ("create, list and revoke API tokens", ""),
     "token create": ("create a token and print it", "token:create"),
     "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
-    "token revoke": ("revoke a token", "token:revoke"),
+    "token revoke": ("revoke a token and the tokens that it created", "token:revoke"),
     "tenants": ("list tenants with their usage and quotas", "tenants:list_tenants"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
     "dlq ls": ("list dead letters", "dlq:list_dead_letters"),

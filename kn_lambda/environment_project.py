@@ -21,6 +21,7 @@ NEW_STACK_DEFAULTS: Final = (
     ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
     ("parserStartReply", "false", "saves deliveries for each invocation"),
     ("registryUnusedImageMinutes", "1440", "the in-cluster registry deletes unused images after a day"),
+    ("serviceDeployManagesTokens", "false", "creating tokens needs the tokens permission"),
     ("tenantIsolation", "true", "tenants do not have to trust each other"),
 )
 """The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.

@@ -406,7 +406,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _positional("token_name", "a name for the token, such as ci", "NAME"),
         _flag(
             "--rights",
-            "comma-separated permissions: read, operate, data, deploy or approve (default: read)",
+            "comma-separated permissions: read, operate, data, deploy, approve or tokens (default: read)",
             "LIST",
             default="read",
         ),
@@ -424,13 +424,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             default=None,
             dest="token_stage",
         ),
+        _switch("--temporary-only", "let the token change only temporary stages; requires --stage"),
         _dry_run("check that the token can be created without creating it"),
     ),
     "tenants": (_flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),),
     "token ls": (_flag("--tenant", "list only the tokens of this tenant", "TENANT", dest="token_tenant"),),
     "token revoke": (
         _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),
-        _dry_run("show which token would be revoked without revoking it"),
+        _dry_run("show which tokens would be revoked without revoking them"),
     ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
@@ -541,7 +542,7 @@ EXAMPLES = {
     ),
     "token create": (
         "token create ci --tenant acme --rights deploy",
-        "token create previews --tenant acme --stage 'pr-*' --rights deploy",
+        "token create previews --tenant acme --stage 'pr-*' --temporary-only --rights deploy",
     ),
     "env restore": ("env restore --dry-run", "env restore --from backup.zip"),
     "context set": ("context set dev --server https://lambda.example.com --token-stdin < token",),

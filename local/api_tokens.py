@@ -22,7 +22,8 @@ def write_token_list(addresses: Addresses) -> Path:
     path = Path(addresses.data) / "api-tokens"
     tokens = {user: tokens_file(addresses, user).read_text().strip() for user in TOKENS}
     path.touch(mode=0o600)
-    path.write_text("".join(f"{token} name={name} rights=deploy,approve\n" for name, token in tokens.items()))
+    lines = (f"{token} name={name} rights=deploy,approve,tokens\n" for name, token in tokens.items())
+    path.write_text("".join(lines))
     return path
 
 

@@ -66,6 +66,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "TENANT_PLACEMENT": stack.setting("tenantPlacement"),
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
         "API_TOKENS_FILE": str(write_token_list(addresses)),
+        "DEPLOY_MANAGES_TOKENS": stack.setting("serviceDeployManagesTokens"),
         "CONSOLE": "true",
     }
 

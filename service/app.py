@@ -51,6 +51,7 @@ from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
 from service.settings import AppSettings
+from service.temporary_only import protect_permanent_stages
 from service.tokens import Tokens
 
 if TYPE_CHECKING:
@@ -95,7 +96,11 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             arriving=FairSemaphore(MAX_IN_FLIGHT_BYTES),
         ),
     )
-    tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)
+    tokens = Tokens(
+        settings.api_tokens_file,
+        lambda: automation.stored_tokens,
+        deploy_manages_tokens=settings.deploy_manages_tokens,
+    )
     automation.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
     )
@@ -122,7 +127,6 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         secrets,
         stages,
         tenants,
-        token_endpoints,
     )
     build_results = BuildResultEndpoint(service)
     endpoints = [
@@ -133,6 +137,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         *RecordEndpoint(service).endpoints(),
         *health.endpoints(scrape),
         *(endpoint for module in modules for endpoint in module.endpoints(service)),
+        *token_endpoints.endpoints(service, tokens),
         *service.letters.endpoints(),
         *environment.endpoints(service, environment_status),
     ]
@@ -151,7 +156,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         *routing.build_routes(
             CONTROL_PLANE_ROUTES,
             endpoints,
-            RequestAuthenticator(tokens, read_rate, sessions, identities).admit,
+            protect_permanent_stages(
+                RequestAuthenticator(tokens, read_rate, sessions, identities).admit, automation
+            ),
             ports,
         ),
         *routing.build_routes(

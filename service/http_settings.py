@@ -77,6 +77,8 @@ class HttpSettings:
 
     If None, the API rejects every request.
     """
+    deploy_manages_tokens: bool = True
+    """DEPLOY_MANAGES_TOKENS: whether the deploy permission includes the tokens permission."""
     console: bool = False
     """CONSOLE: whether the console is served."""
     console_program: str | None = None
@@ -131,6 +133,7 @@ def read_http(
         body_timeout_seconds=variables.seconds("BODY_TIMEOUT_SECONDS", 30),
         request_timeout_seconds=variables.seconds("REQUEST_TIMEOUT_SECONDS", 30),
         api_tokens_file=tokens,
+        deploy_manages_tokens=bool(variables.option(ServiceSettings, "deploy_manages_tokens")),
         console=bool(variables.option(ServiceSettings, "console")),
         console_program=variables.text("CONSOLE_PROGRAM", PATH) or None,
         identity=read_identity(variables),

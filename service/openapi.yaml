@@ -750,7 +750,7 @@ paths:
   /tokens/{token_id}:
     delete:
       operationId: revokeToken
-      summary: Revoke a token
+      summary: Revoke a token and the tokens that it created
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}}
         '400': *bad_request
@@ -2145,8 +2145,9 @@ components:
       type: object
       properties:
         name: {anyOf: [{type: string}, {type: 'null'}]}
-        rights: {type: array, items: {type: string, enum: [read, operate, deploy, approve, data]}}
+        rights: {type: array, items: {type: string, enum: [read, operate, deploy, approve, data, tokens]}}
         tenant: {type: string, description: The only tenant that the token can access. Absent if it can access all tenants.}
+        temporary_only: {type: boolean, description: Present if the token can change only temporary stages.}
         environment: {type: string}
         namespace: {type: string, description: Namespace of the functions in the cluster.}
         version: {type: string}
@@ -2156,8 +2157,9 @@ components:
       type: object
       properties:
         name: {type: string, maxLength: 63}
-        rights: {type: array, minItems: 1, items: {type: string, enum: [read, operate, deploy, approve, data]}}
+        rights: {type: array, minItems: 1, items: {type: string, enum: [read, operate, deploy, approve, data, tokens]}}
         tenant: {anyOf: [{type: string}, {type: 'null'}], description: "A tenant, `TENANT..STAGE` or `TENANT..PREFIX*`. The default is that of the request's token."}
+        temporary_only: {type: boolean, description: Limits the token to temporary stages. It is always true if the request's token has that limit.}
       required: [name, rights]
       additionalProperties: false
     Token:
@@ -2167,8 +2169,14 @@ components:
         name: {type: string, description: The name as ISSUER/NAME.}
         rights: {type: array, items: {type: string}}
         tenant: {anyOf: [{type: string}, {type: 'null'}]}
+        temporary_only: {type: boolean, description: Whether the token can change only temporary stages.}
         created_by: {type: string}
+        creator_id: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the creator. Null for a token of the stack and for an unknown creator.}
         created_at: {type: string, format: date-time}
+        valid: {type: boolean, description: Whether the token is accepted. Absent when it is created.}
+        creator_problem: {anyOf: [{type: string}, {type: 'null'}], description: Why the token has no valid creator. Absent when it is created.}
+        revoked_with: {type: array, items: {$ref: '#/components/schemas/Token'}, description: The tokens that a revocation also revokes.}
+        not_revoked: {type: array, items: {$ref: '#/components/schemas/Token'}, description: Tokens from an earlier release that a revoked token may have created.}
         token: {type: string, description: The token itself. It is returned only when it is created.}
       required: [id, name, rights, tenant, created_by, created_at]
       additionalProperties: false

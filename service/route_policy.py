@@ -13,7 +13,7 @@ from typing import Final
 
 from components.event_paths import PUBLISH_PATH
 from components.manifests import invocation_records, network_policies
-from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS
+from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, TOKENS
 
 
 class Port(IntEnum):
@@ -277,7 +277,7 @@ CONTROL_PLANE_ROUTES: Final = (
         scope=TenantScope.FILTERED,
     ),
     *_routes(DEPLOY, "DELETE /stages/{third_party_id}", scope=TenantScope.FILTERED),
-    *_routes(DEPLOY, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
+    *_routes(TOKENS, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
     # The console
     *_routes(
         ANONYMOUS,

@@ -5,86 +5,36 @@ so a new token can be issued before the old one is removed. The file is reloaded
 """
 
 import hmac
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-from automation.events.model import Sender
 from automation.stored_tokens import StoredToken, StoredTokens
-from components import stages
-from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
+from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
 from service.errors import AccessDenied, Unauthorized
+from service.holders import Holder
 from service.secret_files import SecretLines
+from service.token_creators import Creators, holder_of_line
 from service.token_proofs import create_proof, find_token_id, recover_digest, stored_hash
 
 __all__ = ["APPROVE", "DEPLOY", "OPERATE", "READ", "RIGHTS", "Holder", "Tokens", "digest_of", "is_bearer"]
 
-_DEFAULT_PERMISSIONS: Final = RIGHTS[OPERATE]
-"""Permissions of a token without `rights=`."""
-
 _SCHEME: Final = "bearer "
-
-
-@dataclass(frozen=True, kw_only=True)
-class Holder:
-    """The owner of a token."""
-
-    name: str = ""
-    """The token's `name=` value, or an empty string if it has none."""
-    also: tuple[str, ...] = ()
-    """Other names of the same person."""
-    rights: frozenset[str] = _DEFAULT_PERMISSIONS
-    tenant: str = ""
-    """The only tenant, or the only stages, that the holder may access. See `stages.includes`."""
-    stored: StoredToken | None = None
-    """The record of a token that was created through the API."""
-    identified: bool = False
-    """Whether an identity provider signed the user in. That provider then also handles sign-out."""
-
-    @property
-    def sorted_permissions(self) -> list[str]:
-        """The permissions in the order of RIGHTS."""
-        return [permission for permission in RIGHTS if permission in self.rights]
-
-    @property
-    def sees_data(self) -> bool:
-        """Whether the holder may see recorded invocation data. A deployer could log it anyway."""
-        return not self.rights.isdisjoint((DATA, DEPLOY))
-
-    @property
-    def sender(self) -> Sender:
-        """The sender of events with this token."""
-        return Sender(
-            name=self.name,
-            also=self.also,
-            deploys=DEPLOY in self.rights,
-            operates=OPERATE in self.rights,
-            approves=APPROVE in self.rights,
-        )
-
-    def may_access(self, tenant: str) -> bool:
-        """Return whether the holder may access a tenant ID, or all IDs of a scope."""
-        return stages.includes(self.tenant, tenant)
-
-    def require(self, permission: str) -> None:
-        """Check that the token has a permission. Raises AccessDenied."""
-        if permission not in self.rights:
-            granted = ", ".join(self.sorted_permissions)
-            if self.identified:
-                raise AccessDenied(f"{self.name} lacks the {permission} permission (granted: {granted})")
-            raise AccessDenied(
-                f"this token lacks the {permission} permission (granted: {granted}); request a token with "
-                f"rights={permission}"
-            )
 
 
 class Tokens:
     """The tokens of one file, and the stored ones. Without a file, every request is rejected."""
 
-    def __init__(self, path: Path | None, get_stored: Callable[[], StoredTokens] | None = None) -> None:
+    def __init__(
+        self,
+        path: Path | None,
+        get_stored: Callable[[], StoredTokens] | None = None,
+        *,
+        deploy_manages_tokens: bool = False,
+    ) -> None:
         self._get_stored = get_stored
-        self._lines = None if path is None else SecretLines(path, _parse_line)
+        self._deploy_manages_tokens = deploy_manages_tokens
+        self._lines = None if path is None else SecretLines(path, self._parse_line)
 
     @property
     def is_configured(self) -> bool:
@@ -109,17 +59,20 @@ class Tokens:
         holders = [holder for candidate, holder in entries if hmac.compare_digest(digest, candidate)]
         stored = self._find_stored(find_token_id(secret))
         if stored and hmac.compare_digest(stored_hash(digest).hex(), stored.hash):
-            holders.append(_holder_of(stored))
+            holders.append(self._holder_of(stored))
         if not holders:
             raise Unauthorized("invalid token; request a new one")
         holders[0].require(permission)
         return holders[0]
 
     def verify_proof(self, token_id: str, message: str, proof: str) -> tuple[bytes, Holder] | None:
-        """Return the digest and holder of the token that signed a message, or None. Raises AccessDenied."""
+        """Return the digest and holder of the token that signed a message, or None.
+
+        Raises Unauthorized or AccessDenied.
+        """
         if stored := self._find_stored(token_id):
             recovered = recover_digest(proof, message, bytes.fromhex(stored.hash))
-            return (recovered, _holder_of(stored)) if recovered else None
+            return (recovered, self._holder_of(stored)) if recovered else None
         matches = [
             (digest, holder)
             for digest, holder in self.entries()
@@ -127,8 +80,9 @@ class Tokens:
         ]
         return matches[0] if matches else None
 
-    def _find_stored(self, token_id: str) -> StoredToken | None:
-        return self._get_stored().cached.get(token_id) if token_id and self._get_stored else None
+    def find_creators(self, stored: Mapping[str, StoredToken]) -> Creators:
+        """Return the creators of stored tokens, as the file has them now. Raises AccessDenied."""
+        return Creators([holder for _, holder in self.entries()], stored, self._deploy_manages_tokens)
 
     def entries(self) -> tuple[tuple[bytes, Holder], ...]:
         """Return the digest of each token in the file with its holder. Raises AccessDenied."""
@@ -139,29 +93,27 @@ class Tokens:
         except OSError as error:
             raise AccessDenied(f"cannot read the token file: {error.strerror}") from error
 
+    def _find_stored(self, token_id: str) -> StoredToken | None:
+        return self._get_stored().cached.get(token_id) if token_id and self._get_stored else None
+
+    def _holder_of(self, stored: StoredToken) -> Holder:
+        assert self._get_stored is not None
+        creators = self.find_creators(self._get_stored().cached)
+        if holder := creators.resolve(stored):
+            return holder
+        raise Unauthorized(f"invalid token: {creators.find_problem(stored)}; request a new one")
+
+    def _parse_line(self, line: str) -> tuple[bytes, Holder] | None:
+        """Return a token's digest and holder, or None for a comment.
+
+        Raises BadLine, whose message does not include the token.
+        """
+        parsed = token(line)
+        if parsed is None:
+            return None
+        return digest_of(parsed.token), holder_of_line(parsed, self._deploy_manages_tokens)
+
 
 def is_bearer(authorization: str | None) -> bool:
     """Return whether an Authorization header contains a bearer token."""
     return (authorization or "")[: len(_SCHEME)].lower() == _SCHEME
-
-
-def _holder_of(stored: StoredToken) -> Holder:
-    """Return the holder of a stored token. Its issuer has seen it, so approvals treat both as one person."""
-    return Holder(
-        name=stored.full_name,
-        also=(stored.issuer,),
-        rights=frozenset(stored.rights),
-        tenant=stored.tenant,
-        stored=stored,
-    )
-
-
-def _parse_line(line: str) -> tuple[bytes, Holder] | None:
-    """Return a token's digest and holder, or None for a comment.
-
-    Raises BadLine, whose message does not include the token.
-    """
-    parsed = token(line)
-    if parsed is None:
-        return None
-    return digest_of(parsed.token), Holder(name=parsed.name, rights=parsed.rights, tenant=parsed.tenant)

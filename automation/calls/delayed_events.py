@@ -15,6 +15,7 @@ from functools import partial
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
+from automation.requesters import requester
 from automation.events.http_binding import STRUCTURED
 from automation.outbox.cloudevents import Message
 from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLease
@@ -89,10 +90,10 @@ class DelayedEvents:
 
     async def publish(self, send: Callable[[Message], None], should_stop: ShouldStop) -> int:
         """Publish each tenant's next events with `send`, which runs in a thread. Return their number."""
-        oldest = await self._threads.run(lambda: dict(self._list_oldest()), PLATFORM)
+        oldest = await self._threads.run(lambda: dict(self._list_oldest()), requester(PLATFORM))
         if oldest:  # Other replicas cannot wake this one, so it stays alert for as long as it has the lease.
             self._busy_until = self._clock() + _LEASE_TIME
-        has_lease = await self._threads.run(self._lease.try_acquire, PLATFORM) if oldest else False
+        has_lease = await self._threads.run(self._lease.try_acquire, requester(PLATFORM)) if oldest else False
         if should_stop() or not has_lease:
             self._batches.clear()
             return 0
@@ -115,9 +116,9 @@ class DelayedEvents:
         with Isolated("failed to publish delayed events", kl_third_party=tenant_id):
             batch, tenant = self._batches.get(tenant_id), requester(tenant_id)
             if batch is None or not batch.unsent:
-                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), tenant)
+                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), requester(tenant))
             count = self.allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
-            await self._threads.run(partial(self._send, batch, count, send), tenant)
+            await self._threads.run(partial(self._send, batch, count, send), requester(tenant))
             return count
         return 0
 

@@ -148,6 +148,8 @@ class Sender:
     """Whether the token may retry and cancel what others have requested."""
     approves: bool = False
     """Whether the token may approve plans that wait for approval."""
+    temporary_only: bool = False
+    """Whether the token may change only temporary stages."""
 
 
 @dataclass(frozen=True, kw_only=True)

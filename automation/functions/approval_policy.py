@@ -245,7 +245,12 @@ def denial_reason(
     if not sender.approves:
         return f"this token lacks the approve permission, and {plan_id} is pending approval"
     if is_same_person((sender.name, *sender.also), (pending.by, *pending.senders)):
-        return f"{plan_id} must be approved by another sender: {sender.name} requested the change"
+        reason = f"{plan_id} must be approved by another sender: {pending.by} requested the change"
+        if is_same_person((sender.name,), (pending.by,)):
+            return reason
+        return (
+            f"{reason}, and {sender.name} counts as the same person, because they share an issuer or a name"
+        )
     return ""
 
 

@@ -84,6 +84,11 @@ class ServiceSettings(Group):
 
     Default: none; no client can use the API.
     """
+    deploy_manages_tokens: bool = setting(values.flag, True, variable="DEPLOY_MANAGES_TOKENS")
+    """Whether the `deploy` permission includes `tokens`, the permission to create, list and revoke tokens.
+
+    `kn-lambda env up` and `env new` set it to `false` for a new stack.
+    """
     console: bool = setting(values.flag, False, variable="CONSOLE")
     """Whether the web console is enabled."""
     signature_keys: "pulumi.Output[str] | None" = setting(SECRET, None, lines=parse_key_line)

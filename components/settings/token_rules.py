@@ -22,6 +22,8 @@ DEPLOY: Final = "deploy"
 APPROVE: Final = "approve"
 DATA: Final = "data"
 """See event data and responses in the invocation history."""
+TOKENS: Final = "tokens"
+"""Create, list and revoke stored tokens."""
 
 RIGHTS: Final[Mapping[str, frozenset[str]]] = {
     READ: frozenset({READ}),
@@ -29,6 +31,7 @@ RIGHTS: Final[Mapping[str, frozenset[str]]] = {
     DEPLOY: frozenset({READ, OPERATE, DEPLOY}),
     APPROVE: frozenset({READ, APPROVE}),
     DATA: frozenset({READ, DATA}),
+    TOKENS: frozenset({READ, TOKENS}),
 }
 """The permissions that each permission includes."""
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, settings_from_args
+from kn_lambda.commands.token import describe_creator_problem
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
 from kn_lambda.hints import make_copyable
@@ -146,9 +147,18 @@ def _check_token(service: Service) -> Iterator[CheckResult]:
         yield "events", not problem, problem or "the Broker accepts events", remedy
         yield from _check_unknown_functions(service, identity.get("namespace", ""))
         yield from _check_functions(service)
+    if {"deploy", "tokens"} & set(identity["rights"]):
+        yield from _check_creators(service)
     if missing := sorted({"read", "deploy"} - set(identity["rights"])):
         remedy = "ask an administrator for a token with these permissions (see API_TOKENS_FILE)"
         yield "rights", False, f"the token is missing permissions: {', '.join(missing)}", remedy
+
+
+def _check_creators(service: Service) -> Iterator[CheckResult]:
+    """Report the tokens without a valid creator, if the user may list tokens and their storage responds."""
+    for token in service.find("/tokens", 403, 503).get("tokens", ()):
+        if problem := describe_creator_problem(token):
+            yield "tokens", None, problem, f"kn-lambda token revoke {token['id']}"
 
 
 def _check_unknown_functions(service: Service, namespace: str) -> Iterator[CheckResult]:

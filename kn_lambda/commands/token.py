@@ -17,6 +17,8 @@ def create(args: Namespace, output: Output) -> None:
     permissions = [permission.strip() for permission in args.rights.split(",")]
     with connect_service(args) as service:
         body = {"name": args.token_name, "rights": permissions, "tenant": _select_scope(args, service)}
+        if args.temporary_only:  # An earlier release rejects the field.
+            body["temporary_only"] = True
         token = service.request(
             "POST",
             "/tokens",
@@ -25,12 +27,26 @@ def create(args: Namespace, output: Output) -> None:
             headers={"Content-Type": "application/json"},
             repeatable=False,  # A retry could leave behind a token that nobody has received.
         ).json()
+    _warn_about_new_token(token, output)
     if args.plan:
         print_dry_run(output, f"{_describe(token)} would be created", token=token)
         return
     output.info(f"created {_describe(token)}")
     output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {sanitize(token['id'])}")
     output.result(token, sanitize(token["token"]), [token["id"]])
+
+
+def _warn_about_new_token(token: Mapping[str, Any], output: Output) -> None:
+    if "temporary_only" not in token:  # An earlier release has neither creators nor that limit.
+        return
+    if token["created_by"] == "unnamed":
+        output.warn(
+            "your token has no name, so the new token stops working when yours gets a new value; add name= "
+            "to your token in serviceApiTokens, and create the token again"
+        )
+    is_for_previews = (token["tenant"] or "").endswith(stages.WILDCARD) and "deploy" in token["rights"]
+    if is_for_previews and not token["temporary_only"]:
+        output.info("this token can create permanent stages; to prevent that, use --temporary-only")
 
 
 def _select_scope(args: Namespace, service: Service) -> str | None:
@@ -57,8 +73,8 @@ def list_tokens(args: Namespace, output: Output) -> None:
         (
             token["id"],
             token["name"],
-            token["tenant"] or "(all)",
-            ",".join(token["rights"]),
+            (token["tenant"] or "(all)") + (" (temporary only)" if token.get("temporary_only") else ""),
+            ",".join(token["rights"]) if token.get("valid", True) else "(not valid)",
             token["created_by"],
             output.age(token["created_at"]),
         )
@@ -68,22 +84,42 @@ def list_tokens(args: Namespace, output: Output) -> None:
     output.result(tokens, table(header, rows), [token["id"] for token in tokens])
     if not tokens:
         output.info("no tokens found; tokens in the stack key serviceApiTokens are not listed")
+    for token in tokens:
+        if problem := describe_creator_problem(token):
+            output.warn(sanitize(problem))
+
+
+def describe_creator_problem(token: Mapping[str, Any]) -> str:
+    """Return why a listed token has no valid creator, or an empty string if it has one."""
+    if not token.get("creator_problem"):
+        return ""
+    state = "is still valid, but" if token["valid"] else "is not valid:"
+    return f"the token {token['name']} ({token['id']}) {state} {token['creator_problem']}"
 
 
 def revoke(args: Namespace, output: Output) -> None:
-    """Revoke a token by its ID."""
+    """Revoke a token by its ID, with the tokens that it created."""
     if args.token_id.startswith("knl_"):  # The path of a request is logged.
         raise CommandError("pass the token's ID, not the token", Exit.USAGE_ERROR, "token ls")
     with connect_service(args) as service:
         path = build_path("tokens", args.token_id)
         token = service.request("DELETE", path, query={"dry_run": args.plan and "true"}).json()
+    descendants = token.get("revoked_with", ())
+    names = ", ".join(f"{other['name']} ({other['id']})" for other in descendants)
+    others = sanitize(f", with the tokens that it created: {names}") if names else ""
     if args.plan:
-        print_dry_run(output, f"{_describe(token)} would be revoked", token["id"], token=token)
-        return
-    output.result(token, "", [token["id"]])
-    output.info(f"revoked {_describe(token)}")
+        print_dry_run(output, f"{_describe(token)} would be revoked{others}", token["id"], token=token)
+    else:
+        output.result(token, "", [token["id"]])
+        output.info(f"revoked {_describe(token)}{others}")
+    for other in token.get("not_revoked", ()):
+        output.warn(
+            f"{_describe(other)} stays valid, because an earlier release recorded only its creator's name; "
+            f"to revoke it: kn-lambda token revoke {sanitize(other['id'])}"
+        )
 
 
 def _describe(token: Mapping[str, Any]) -> str:
     scope = f"tenant {token['tenant']}" if token["tenant"] else "all tenants"
-    return sanitize(f"the token {token['name']} for {scope} ({', '.join(token['rights'])})")
+    limit = "; temporary stages only" if token.get("temporary_only") else ""
+    return sanitize(f"the token {token['name']} for {scope} ({', '.join(token['rights'])}{limit})")

@@ -310,7 +310,7 @@ def _reject_move_by_default_tenant(declared: Sequence[Declaration], name: str) -
                 f"{name} is not deleted, because the resource {urns.parse(each.urn).name!r} declares "
                 f"{each.name} only through the default tenant of the shell or the context. To keep the "
                 f'function, set tenant="{tenant}" on that resource. To delete it, set '
-                f' tenant="{stages.owner_of(other_id)}"'
+                f'tenant="{stages.owner_of(other_id)}"'
             )
 
 
@@ -418,7 +418,7 @@ def _require_same_environment(connection: Connection, name: str, outputs: Proper
 
 def _check_identity(inputs: Properties) -> CheckFailure | None:
     if inputs["tenant"] == "":
-        remedy = "set tenant, kn-lambda:tenant in the stack's configuration, or KN_LAMBDA_THIRD_PARTY"
+        remedy = "set tenant, kn-lambda:tenant in the stack's configuration, or KN_LAMBDA_TENANT"
         return CheckFailure("tenant", f"no tenant is specified; {remedy}")
     if isinstance(inputs["tenant"], str) and stages.stage_of(inputs["tenant"]):
         return CheckFailure(

@@ -161,6 +161,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
                 "name": holder.name or None,
                 "rights": holder.sorted_permissions,
                 **({"tenant": holder.tenant} if holder.tenant else {}),
+                **({"temporary_only": True} if holder.temporary_only else {}),
                 "environment": service.settings.environment,
                 "namespace": service.settings.namespace,
                 "version": VERSION,

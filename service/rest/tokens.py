@@ -1,17 +1,18 @@
 """Endpoints that create, list and revoke stored tokens."""
 
 import datetime
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.audit_log import AuditEntry
 from automation.errors import InvalidEvent
 from automation.events.field_readers import NAME, SCOPE, format_value
-from automation.stored_tokens import StoredToken
+from automation.stored_tokens import StoredToken, find_descendants
 from components import stages
-from components.settings.token_rules import DATA, NAME_ALLOWED, RIGHTS, digest_of, is_name
+from components.settings.token_rules import NAME_ALLOWED, RIGHTS, digest_of, is_name
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, NotFound
 from service.request_body import read_object
@@ -19,65 +20,94 @@ from service.responses import JSONResponse
 from service.rest import parameters
 from service.routing import Endpoint
 from service.tenant_scope import select_tenant
+from service.token_creators import UNNAMED, Creators
 from service.token_proofs import find_token_id, generate_token, stored_hash
-from service.tokens import Holder
+from service.tokens import Holder, Tokens
 
 _EXAMPLE: Final = '{"name": "ci", "rights": ["deploy"], "tenant": "acme"}'
-_FIELDS: Final = ("name", "rights", "tenant")
-_UNNAMED: Final = "unnamed"
+_FIELDS: Final = ("name", "rights", "tenant", "temporary_only")
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(service: ServiceDependencies, tokens: Tokens) -> list[Endpoint]:
     """Return the endpoints."""
     automation = service.automation
 
     async def create(request: Request) -> Response:
         creator, dry_run = request.state.holder, parameters.is_dry_run(request)
-        name, permissions, tenant = _parse_request(await read_object(request, _EXAMPLE))
-        _require_permissions(creator, permissions, "create")
-        if tenant and not creator.may_access(tenant):
-            raise AccessDenied(
-                f"cannot create a token for tenant {tenant}: this token is restricted to {creator.tenant}"
-            )
         secret = generate_token()
-        token = StoredToken(
-            id=find_token_id(secret),
-            hash=stored_hash(digest_of(secret)).hex(),
-            name=name,
-            issuer=creator.stored.issuer if creator.stored else creator.name or _UNNAMED,
-            rights=permissions,
-            tenant=tenant or creator.tenant,
-            created_by=creator.name or _UNNAMED,
-            created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
-        )
-        await automation.stored_tokens.add(token, dry_run=dry_run)
+        token = _build_token(secret, creator, await read_object(request, _EXAMPLE))
+        holder = tokens.find_creators({}).recorded_holder(token)
+        async with automation.audit_log.record(_audit("token.create", holder, creator), dry_run=dry_run):
+            await automation.stored_tokens.add(token, dry_run=dry_run)
         if dry_run:
-            return JSONResponse({**_describe(token), "id": None})
+            return JSONResponse({**_describe(holder), "id": None})
         request.state.context.log.update(token_id=token.id)
-        return JSONResponse({**_describe(token), "token": secret}, status_code=201)
+        return JSONResponse({**_describe(holder), "token": secret}, status_code=201)
 
     async def list_tokens(request: Request) -> Response:
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
         tenant = select_tenant(request, query.get("third_party_id", ""))
-        tokens = (await automation.stored_tokens.read_all()).values()
-        described = [_describe(token) for token in tokens if stages.includes(tenant, token.tenant)]
+        stored = await automation.stored_tokens.read_all()
+        creators = tokens.find_creators(stored)
+        described = _describe_visible(stored.values(), creators, tenant)
         return JSONResponse({"tokens": described, "count": len(described)})
 
     async def revoke(request: Request) -> Response:
-        holder, dry_run = request.state.holder, parameters.is_dry_run(request)
-        token = (await automation.stored_tokens.read_all()).get(request.path_params["token_id"])
-        if token is None or not holder.may_access(token.tenant):
+        user, dry_run = request.state.holder, parameters.is_dry_run(request)
+        stored = await automation.stored_tokens.read_all()
+        token, creators = stored.get(request.path_params["token_id"]), tokens.find_creators(stored)
+        holder = (creators.resolve(token) or creators.recorded_holder(token)) if token else None
+        if token is None or holder is None or not user.may_access(holder.tenant):
             raise NotFound("token not found; GET /tokens lists the tokens that can be revoked")
-        _require_permissions(holder, token.rights, "revoke")
+        _require_permissions(user, holder.sorted_permissions, "revoke")
+        descendants = find_descendants(stored, token.id)
         if not dry_run:
-            await automation.stored_tokens.remove(token.id)
-        return JSONResponse(_describe(token))
+            entry = _audit("token.revoke", holder, user, revoked_with=[each.id for each in descendants])
+            async with automation.audit_log.record(entry):
+                descendants = await automation.stored_tokens.remove(token.id)
+        names = {each.full_name for each in (token, *descendants)}
+        unlinked = [each for each in stored.values() if not each.creator and each.created_by in names]
+        return JSONResponse(
+            {
+                **_describe_current(token, creators),
+                "revoked_with": _describe_visible(descendants, creators, user.tenant),
+                "not_revoked": _describe_visible(unlinked, creators, user.tenant),
+            }
+        )
 
     return [
         Endpoint("GET", "/tokens", list_tokens),
         Endpoint("POST", "/tokens", create),
         Endpoint("DELETE", "/tokens/{token_id}", revoke),
     ]
+
+
+def _build_token(secret: str, creator: Holder, body: Mapping[str, Any]) -> StoredToken:
+    """Return the record of a requested token. Raises InvalidEvent or AccessDenied."""
+    name, permissions, tenant = _parse_request(body)
+    _require_permissions(creator, permissions, "create")
+    if tenant and not creator.may_access(tenant):
+        raise AccessDenied(
+            f"cannot create a token for tenant {tenant}: this token is restricted to {creator.tenant}"
+        )
+    scope, temporary_only = tenant or creator.tenant, body.get("temporary_only") or creator.temporary_only
+    if temporary_only and not stages.stage_of(scope):
+        raise InvalidEvent(
+            "a token for temporary stages must be restricted to stages; add --stage 'pr-*', or send a tenant "
+            f"such as {scope or 'acme'}{stages.SEPARATOR}pr-*"
+        )
+    return StoredToken(
+        id=find_token_id(secret),
+        hash=stored_hash(digest_of(secret)).hex(),
+        name=name,
+        issuer=creator.stored.issuer if creator.stored else creator.name or UNNAMED,
+        rights=permissions,
+        tenant=scope,
+        created_by=creator.name or UNNAMED,
+        created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
+        temporary_only=temporary_only,
+        creator=creator.stored.id if creator.stored else creator.fingerprint,
+    )
 
 
 def _parse_request(body: Mapping[str, Any]) -> tuple[str, list[str], str]:
@@ -96,6 +126,8 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[str, list[str], str]:
         problems.append(f"rights: {format_value(requested)} is not allowed; allowed: {allowed}")
     if tenant is not None and not (isinstance(tenant, str) and SCOPE.accepts(tenant)):
         problems.append(f"tenant: {format_value(tenant)} is not allowed; allowed: {SCOPE.allowed}")
+    if not isinstance(limit := body.get("temporary_only", False), bool):
+        problems.append(f"temporary_only: {format_value(limit)} is not allowed; allowed: true or false")
     if problems:
         raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     implied = [permission for permission in RIGHTS if any(permission in RIGHTS[item] for item in permissions)]
@@ -104,20 +136,53 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[str, list[str], str]:
 
 def _require_permissions(holder: Holder, permissions: Collection[str], action: str) -> None:
     """Raise AccessDenied unless the holder has all permissions of the token that it acts on."""
-    granted = holder.rights | {DATA} if holder.sees_data else holder.rights
-    if missing := [permission for permission in permissions if permission not in granted]:
+    if missing := [permission for permission in permissions if permission not in holder.granted]:
         raise AccessDenied(
             f"cannot {action} a token with the {', '.join(missing)} permission, which this token lacks "
             f"(granted: {', '.join(holder.sorted_permissions)}); use a token that has it"
         )
 
 
-def _describe(token: StoredToken) -> dict[str, Any]:
+def _audit(action: str, holder: Holder, user: Holder, **details: object) -> AuditEntry:
+    described = _describe(holder)
+    return AuditEntry(
+        action=action,
+        resource_name=holder.name,
+        tenant=holder.tenant,
+        user=user.name or UNNAMED,
+        details={
+            **{key: described[key] for key in ("id", "rights", "tenant", "temporary_only")},
+            "user_token_id": user.stored.id if user.stored else None,  # Names are not unique.
+            **details,
+        },
+    )
+
+
+def _describe_visible(tokens: Iterable[StoredToken], creators: Creators, scope: str) -> list[dict[str, Any]]:
+    described = (_describe_current(token, creators) for token in tokens)
+    return [token for token in described if stages.includes(scope, token["tenant"] or "")]
+
+
+def _describe_current(token: StoredToken, creators: Creators) -> dict[str, Any]:
+    """Describe a token with the access that its creator leaves it."""
+    holder = creators.resolve(token)
+    return {
+        **_describe(holder or creators.recorded_holder(token)),
+        "valid": holder is not None,
+        "creator_problem": creators.find_problem(token) or None,
+    }
+
+
+def _describe(holder: Holder) -> dict[str, Any]:
+    token = holder.stored
+    assert token is not None
     return {
         "id": token.id,
         "name": token.full_name,
-        "rights": token.rights,
-        "tenant": token.tenant or None,
+        "rights": holder.sorted_permissions,
+        "tenant": holder.tenant or None,
+        "temporary_only": token.temporary_only,
         "created_by": token.created_by,
+        "creator_id": (token.has_stored_creator and token.creator) or None,
         "created_at": token.created_at,
     }

@@ -170,6 +170,7 @@ TABLE = {
     "secretsStoreKind": ("ClusterSecretStore", "SecretStore"),
     "secretsStored": (("rabbitmq",), "storage, state,registry"),
     "serviceConsole": (False, "true"),
+    "serviceDeployManagesTokens": (True, "false"),
     "serviceImage": ("", "ghcr.io/owner/service:1"),
     "serviceLimitsMib": (None, "40"),
     "serviceLimitsMillicores": (None, "30"),

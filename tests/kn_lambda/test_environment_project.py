@@ -144,5 +144,6 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
         "knative-lambda:knativeEventingMinimal": "true",
         "knative-lambda:parserStartReply": "false",
         "knative-lambda:registryUnusedImageMinutes": "1440",
+        "knative-lambda:serviceDeployManagesTokens": "false",
         "knative-lambda:tenantIsolation": "true",
     }

@@ -40,7 +40,10 @@ async def test_second_platform_cannot_use_locked_folder(here):
 
 def test_tokens_are_stable_and_private(here):
     first, second = (tokens_file(here, person).read_text().strip() for person in ("local", "reviewer"))
-    named = [f"{first} name=local rights=deploy,approve", f"{second} name=reviewer rights=deploy,approve"]
+    named = [
+        f"{first} name=local rights=deploy,approve,tokens",
+        f"{second} name=reviewer rights=deploy,approve,tokens",
+    ]
     assert write_token_list(here).read_text().splitlines() == named
     assert {file.stat().st_mode & 0o777 for file in Path(here.data).iterdir()} == {0o600}
 

@@ -164,6 +164,7 @@ VARIABLES = [
     ("SIGNATURE_KEYS_FILE", "http.signatures.keys_file", None, Path("/run/keys"), None),
     ("SIGNED_PATHS", "http.signatures.paths", SIGNED, ("/", "/events"), "/events,/healthz"),
     ("WEBHOOK_ORIGINS", "http.webhook_origins", (), ("grid.test",), None),
+    ("DEPLOY_MANAGES_TOKENS", "http.deploy_manages_tokens", True, False, None),
     ("CONSOLE", "http.console", False, True, None),
     ("DURABLE_PORT", "http.durable_port", 0, 8081, None),
     ("BROKER_PORT", "http.broker_port", 0, 8082, None),

@@ -5,10 +5,11 @@ The buckets are not used, because a build may have credentials for them and coul
 
 from typing import Final
 
-from automation.adapters.kubernetes.client import NamespaceClient
+from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME, NamespaceClient
 
 _NAME: Final = "tokens"
-_KEY: Final = "tokens.json"
+CONFIG_MAP: Final = TASK_CONFIG_MAP_NAME.format(task=_NAME)
+DOCUMENT_KEY: Final = "tokens.json"
 
 
 class KubernetesTokenStorage(NamespaceClient):
@@ -18,7 +19,7 @@ class KubernetesTokenStorage(NamespaceClient):
 
     def read(self) -> tuple[str, str]:
         data, version = self._read_shared(_NAME)
-        return data.get(_KEY, ""), version
+        return data.get(DOCUMENT_KEY, ""), version
 
     def write(self, document: str, version: str) -> bool:
-        return bool(self._write_shared(_NAME, {_KEY: document}, version))
+        return bool(self._write_shared(_NAME, {DOCUMENT_KEY: document}, version))

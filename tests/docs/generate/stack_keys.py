@@ -140,7 +140,7 @@ SECTIONS = (
     ),
     Section(
         "Authentication, signatures and single sign-on",
-        "service(Api|Sign|Attestation|Webhook)|identity",
+        "service(DeployManages|Api|Sign|Attestation|Webhook)|identity",
         "See [Authentication](../operations/authentication.md) for tokens, permissions, signatures and\n"
         "single sign-on.",
     ),

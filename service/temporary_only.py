@@ -1,0 +1,29 @@
+"""Keeps a token that is limited to temporary stages from changing a permanent stage through a route.
+
+`automation.temporary_only` checks its events.
+"""
+
+from starlette.requests import Request
+
+from automation.app import Automation
+from automation.temporary_only import check_stage
+from service.route_policy import RoutePolicy
+from service.routing import Admit, Recheck
+
+
+def protect_permanent_stages(authenticate: Admit, automation: Automation) -> Admit:
+    """Return a function that authenticates a request, and then checks the stage in its path."""
+
+    async def admit(request: Request, policy: RoutePolicy) -> Recheck | None:
+        recheck = await authenticate(request, policy)
+        holder, tenant_id = (
+            getattr(request.state, "holder", None),
+            request.path_params.get("third_party_id", ""),
+        )
+        is_change = policy.method not in ("GET", "HEAD")
+        # The route itself rejects a stage that the holder cannot access, without revealing it.
+        if holder and holder.temporary_only and is_change and holder.may_access(tenant_id):
+            check_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))
+        return recheck
+
+    return admit
