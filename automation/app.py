@@ -117,6 +117,8 @@ class Automation:
         """Processes a result without the Broker, from a worker thread. The HTTP service sets it."""
         self.purge_dead_letters: Callable[[str], Awaitable[None]] | None = None
         """Deletes the dead letters of a tenant ID. The HTTP service sets it."""
+        self.charge_returned_events: delayed_events.Allowance = delayed_events.allow_all
+        """Charges the events in a function's response. The HTTP service sets it."""
         self.periodic_tasks = PeriodicTasks(system=system)
         self.task_failures = SharedTaskFailures(self.periodic_tasks, deps.objects, clock, system)
         self._events = EventQueues(
@@ -194,7 +196,12 @@ class Automation:
         senders = EventSenders(deps.function_list.find_by_name, system)
         send_soon = partial(self._start_task, delayed_events.TASK)
         self.delayed_events = delayed_events.DelayedEvents(
-            deps.objects, deps.task_cursor(delayed_events.TASK), send_soon, clock, system
+            deps.objects,
+            deps.task_cursor(delayed_events.TASK),
+            lambda *args, **options: self.charge_returned_events(*args, **options),
+            send_soon,
+            clock,
+            system,
         )
         self.foreign_events = CustomEventRouter(
             self.subscribers, senders, self.delayed_events, *event_ports, system
@@ -431,7 +438,7 @@ class Automation:
         """
         if self.deps.settings.environment == "local":
             return True
-        pods = await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(None, address), requester(address))
+        pods = await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(None, address), address)
         return any(
             FunctionId.from_labels(pod).third_party_id == third_party_id
             and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])

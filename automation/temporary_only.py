@@ -3,7 +3,6 @@
 from automation.dependencies import Dependencies
 from automation.errors import EventNotAllowed
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionEvent, FunctionRollback
-from automation.stage_expiries import Expiries
 from automation.stages.inventory import Stage, read_stages
 from components import stages
 
@@ -12,7 +11,7 @@ def check_event(event: FunctionEvent, deps: Dependencies) -> None:
     """Reject a limited token's event that would create or change a permanent stage. Raises PlatformError."""
     if not (event.meta.sender and event.meta.sender.temporary_only):
         return
-    tenant_id, expiries = event.function.third_party_id, Expiries(deps.objects, deps.system)
+    tenant_id, expiries = event.function.third_party_id, deps.stage_expiries
     if expiries.read(tenant_id):
         return
     check_stage(tenant_id, read_stages(tenant_id, deps.function_list, deps.objects, expiries).get(tenant_id))

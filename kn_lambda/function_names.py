@@ -74,9 +74,9 @@ def qualify_tenant(tenant: str, settings: "Settings") -> str:
     return tenant_id
 
 
-def require_tenant(settings: "Settings", *, flag: str | None = None) -> str:
-    """Return the ID of a tenant in the selected stage. `flag` overrides the default. Raises CommandError."""
-    if tenant := flag or settings.third_party:
+def require_tenant(settings: "Settings") -> str:
+    """Return the ID of the selected tenant and stage. Raises CommandError."""
+    if tenant := settings.third_party:
         return qualify_tenant(tenant, settings)
     raise CommandError("no tenant specified: use --tenant TENANT, or set KN_LAMBDA_TENANT", Exit.USAGE_ERROR)
 

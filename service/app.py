@@ -80,7 +80,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
     metrics, health = Metrics(lambda: automation.stats), Health(check)
     event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
-    automation.delayed_events.allowance = event_quota.charge_available
+    automation.charge_returned_events = event_quota.charge_available
     service = ServiceDependencies(
         settings=settings,
         automation=automation,

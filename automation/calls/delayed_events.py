@@ -15,7 +15,6 @@ from functools import partial
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
-from automation.requesters import requester
 from automation.events.http_binding import STRUCTURED
 from automation.outbox.cloudevents import Message
 from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLease
@@ -47,7 +46,8 @@ class Allowance(Protocol):
         """
 
 
-def _allow_all(tenant_id: str, count: int, *, leaves_room: bool) -> int:
+def allow_all(tenant_id: str, count: int, *, leaves_room: bool) -> int:
+    """Be the allowance of a process without an HTTP service."""
     return count
 
 
@@ -64,12 +64,12 @@ class DelayedEvents:
         self,
         objects: ObjectStore,
         cursor: TaskCursor,
+        allowance: Allowance,
         send_soon: Callable[[], None],
         clock: Callable[[], datetime.datetime],
         system: System,
     ) -> None:
-        self.allowance: Allowance = _allow_all
-        """The HTTP service sets it."""
+        self._allowance = allowance
         self._objects = objects
         self._lease = TaskLease(cursor, clock, _LEASE_TIME, system)
         self._send_soon = send_soon
@@ -82,7 +82,7 @@ class DelayedEvents:
 
     async def delay_excess(self, tenant_id: str, events: Sequence[Message]) -> Sequence[Message]:
         """Return the structured events that may be published now, and store the others."""
-        count = self.allowance(tenant_id, min(len(events), MAX_IMMEDIATE_EVENTS), leaves_room=False)
+        count = self._allowance(tenant_id, min(len(events), MAX_IMMEDIATE_EVENTS), leaves_room=False)
         if excess := events[count:]:
             await self._threads.run(partial(self._store, tenant_id, excess), requester(tenant_id))
             self._send_soon()
@@ -90,10 +90,10 @@ class DelayedEvents:
 
     async def publish(self, send: Callable[[Message], None], should_stop: ShouldStop) -> int:
         """Publish each tenant's next events with `send`, which runs in a thread. Return their number."""
-        oldest = await self._threads.run(lambda: dict(self._list_oldest()), requester(PLATFORM))
+        oldest = await self._threads.run(lambda: dict(self._list_oldest()), PLATFORM)
         if oldest:  # Other replicas cannot wake this one, so it stays alert for as long as it has the lease.
             self._busy_until = self._clock() + _LEASE_TIME
-        has_lease = await self._threads.run(self._lease.try_acquire, requester(PLATFORM)) if oldest else False
+        has_lease = await self._threads.run(self._lease.try_acquire, PLATFORM) if oldest else False
         if should_stop() or not has_lease:
             self._batches.clear()
             return 0
@@ -116,9 +116,9 @@ class DelayedEvents:
         with Isolated("failed to publish delayed events", kl_third_party=tenant_id):
             batch, tenant = self._batches.get(tenant_id), requester(tenant_id)
             if batch is None or not batch.unsent:
-                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), requester(tenant))
-            count = self.allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
-            await self._threads.run(partial(self._send, batch, count, send), requester(tenant))
+                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), tenant)
+            count = self._allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
+            await self._threads.run(partial(self._send, batch, count, send), tenant)
             return count
         return 0
 

@@ -38,7 +38,7 @@ class InvocationSlots:
             )
         self._by_function[function] += 1
         try:
-            return await self._threads.run(invoke, requester(tenant))
+            return await self._threads.run(invoke, tenant)
         finally:
             # Unlike item assignment, subtraction removes the keys whose count is zero.
             self._by_function -= Counter([function])

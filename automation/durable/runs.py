@@ -377,7 +377,7 @@ class DurableRuns:
         while True:
             try:
                 return await self._handlers.run(
-                    lambda: self._orchestrator.checkpoint(run, token, updates), requester(self._requester(run))
+                    lambda: self._orchestrator.checkpoint(run, token, updates), self._requester(run)
                 )
             except DependencyUnavailable:
                 if self._is_closed or self._system.monotonic() > deadline:
@@ -386,13 +386,13 @@ class DurableRuns:
 
     async def report(self, run: str, token: str, output: Any) -> None:
         """Accept an invocation's result from a function. None is a heartbeat."""
-        await self._handlers.run(lambda: self._orchestrator.report(run, token, output), requester(self._requester(run)))
+        await self._handlers.run(lambda: self._orchestrator.report(run, token, output), self._requester(run))
 
     async def state(self, arn: str, token: str, marker: int, max_items: int) -> Mapping[str, Any]:
         """Return further operations for a handler."""
         tenant = self._requester(arn.rpartition("/")[2])
         return await self._handlers.run(
-            lambda: self._orchestrator.state(arn, token, marker, max_items), requester(tenant)
+            lambda: self._orchestrator.state(arn, token, marker, max_items), tenant
         )
 
     async def complete_callback(self, callback: str, outcome: str, body: bytes) -> None:

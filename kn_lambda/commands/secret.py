@@ -8,7 +8,6 @@ import contextlib
 import shlex
 from argparse import Namespace
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -20,7 +19,7 @@ from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands import secret_rotation
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of, name_of, qualify_name, require_tenant
+from kn_lambda.function_names import folder_of, name_of, require_tenant
 from kn_lambda.function_secrets import FunctionSecret, SecretOwner, open_secret
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, summarize_names
@@ -119,9 +118,8 @@ def _find_owner(args: Namespace, service: Service) -> SecretOwner:
             Exit.USAGE_ERROR,
         )
     if args.shared:
-        return SecretOwner(require_tenant(service.settings, flag=args.third_party or ""))
-    settings = replace(service.settings, third_party=args.third_party or service.settings.third_party)
-    return SecretOwner(*qualify_name(args.name, settings).split("/"))
+        return SecretOwner(require_tenant(service.settings))
+    return SecretOwner(*service.qualify_name(args.name).split("/"))
 
 
 def _check_target(
@@ -142,14 +140,15 @@ def _check_target(
     if owner.function and references and owner.full_name not in references:
         similar = _suggest(owner.function, [name.partition("/")[2] for name in references])
         (output.warn if similar else output.info)(f"{owner.full_name} is not deployed{similar}")
-    used = {reference for each in references.values() for reference in each}
     if owner.function:
-        known = {reference.partition("/")[2] for reference in references.get(owner.full_name, ())}
+        used = list(references.get(owner.full_name, ()))
     else:
-        known = {key for key in secret.list_keys() if f"{secret.name}/{key}" in used}
+        used = [
+            entry for each in references.values() for entry in each if entry.startswith(f"{secret.name}/")
+        ]
+    known = {reference.partition("/")[2] for reference in used}
     for key in keys:
-        is_new = key not in (*known, *secret.list_keys())
-        if is_new and (similar := _suggest(key, known.difference(keys))):
+        if key not in known and (similar := _suggest(key, known.difference(keys))):
             output.warn(f"no function uses {key}{similar}")
         for name in () if owner.function else references:
             own = SecretOwner(*name.split("/"))

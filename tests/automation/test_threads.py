@@ -82,8 +82,8 @@ def test_slot_goes_to_least_served_tenant():
     ]
     assert [semaphore.release(tenant) for tenant in "aaabb"] == [
         [("a", 2)],
-        [("a", 3)],
         [("b", 5)],
+        [("a", 3)],
         [("b", 6)],
         [],
     ]

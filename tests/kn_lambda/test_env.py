@@ -244,7 +244,10 @@ def test_restore_plan_lists_actions_and_missing_secrets(lost, cli, kubectl):
 
 @pytest.fixture
 def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
-    """Run `secret` with the API server of a local platform. The function uses the key USED."""
+    """Run `secret` with a local API server, and a control plane without the routes for secrets.
+
+    The function uses the key USED.
+    """
     data = write_platform_files(home / "checkout/.local/run", server.url, local_api.url)
     context = json.loads(kubeconfig.read_text())["current-context"]
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))
@@ -252,8 +255,10 @@ def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
     used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
     function = {"phase": "ready", "revision": 1, "revisions": [{"revision": 1, "configuration": used}]}
     listed = {"functions": [], "continue": None}
-    server.handler = lambda request: json_response(
-        namespace=local_api.namespace, configuration=used, **function, **listed
+    server.handler = lambda request: (
+        json_response(404, error="there is nothing at this path")
+        if "/secrets" in request.target
+        else json_response(namespace=local_api.namespace, configuration=used, **function, **listed)
     )
     return lambda line, value=b"x": cli(f"secret {line.replace('CONTEXT', context)}", piped=value)
 
@@ -264,11 +269,11 @@ def stored(local_api):
 
 
 def test_secret_set_ls_and_rm(secret, local_api):
-    for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
+    for key, value in (("ONE", b"first\n"), ("TWO", b"two\nlines\n"), ("ONE", b"changed\r\n")):
         assert secret(f"set hello {key}", value)[::2] == (0, containing(f"next: … --secret {key}"))
     assert secret("set hello ONE", b" \n") == (Exit.USAGE_ERROR, "", containing("was provided"))
     assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHABLE, "", containing("nowhere"))
-    assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
+    assert stored(local_api) == {"ONE": b"changed", "TWO": b"two\nlines\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
@@ -280,12 +285,15 @@ def test_secret_set_ls_and_rm(secret, local_api):
 @pytest.mark.parametrize("cluster", ["", pytest.param("--kube-context CONTEXT", marks=needs("kubectl"))])
 def test_secret_dry_run_changes_and_leaks_nothing(cluster, secret, local_api):
     created = secret(f"set hello ONE --dry-run -o json {cluster}", b"hunter2")
-    assert json.loads(created.out)["message"] == containing(f"ONE would be stored in the Secret …{SECRET}")
+    assert (
+        json.loads(created.out)["message"]
+        == "ONE (1 line, 7 bytes) would be stored in the secrets of shop/hello"
+    )
     assert local_api.get(f"secrets/{SECRET}").status == 404
 
     secret("set hello ONE", b"first")
     updated = secret(f"set hello USED --dry-run {cluster}", b"hunter2")
-    assert updated == (0, containing("USED would be stored"), containing("shop/hello would be restarted"))
+    assert updated == (0, containing("USED … would be stored"), containing("shop/hello would be restarted"))
     assert secret(f"rm hello ONE --dry-run {cluster}")[:2] == (0, containing("ONE would be deleted"))
     assert secret(f"rm hello TWO --dry-run {cluster}").status == Exit.UNKNOWN
     assert secret(f"set hello ONE --dry-run --namespace nowhere {cluster}") == (3, "", containing("nowhere"))
@@ -295,9 +303,9 @@ def test_secret_dry_run_changes_and_leaks_nothing(cluster, secret, local_api):
     assert base64.b64encode(b"hunter2").decode() not in printed
 
 
-def test_secret_dry_run_only_plans_the_restart(secret, server):
+def test_secret_dry_run_restarts_nothing(secret, server):
     assert secret("set hello USED --dry-run").status == 0
-    assert [request.json()["dryrun"] for request in server.asked("POST")] == [True]
+    assert server.asked("POST") == []
 
 
 @needs("kubectl")
@@ -320,11 +328,11 @@ def test_local_secret_write_retries_on_conflict(cli, server, home, monkeypatch):
     third = json_response(data={"C": "Yw=="}), json_response()
     unused = json_response(404), json_response(functions=[], **{"continue": None})
     assert (
-        cli("secret set f A --namespace ns", *first, *second, *third, *unused, unused[0], piped=b"a").status
+        cli("secret set f A --namespace ns", unused[1], *first, *second, *third, *unused, piped=b"a").status
         == 0
     )
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
-    assert {request.headers["Authorization"] for request in server.seen[:6]} == {"Bearer own"}
+    assert {request.headers["Authorization"] for request in server.seen[1:7]} == {"Bearer own"}
     forbidden = json_response(403, reason="Forbidden", message="not yours")
     assert cli("secret ls f --namespace ns", forbidden).err == containing(
         "the cluster rejected the request: not yours"

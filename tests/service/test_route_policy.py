@@ -92,6 +92,8 @@ REQUIRED_PERMISSIONS = {
         POST /2015-03-31/functions/{function:path}/invocations
         PUT /functions/{third_party_id}/{parser_id}/secrets/{key}
         DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
+        POST /functions/{third_party_id}/{parser_id}/secrets
+        POST /tenants/{third_party_id}/secrets
         PUT /tenants/{third_party_id}/secrets/{key}
         DELETE /tenants/{third_party_id}/secrets/{key}
         DELETE /stages/{third_party_id}

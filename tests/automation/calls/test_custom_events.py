@@ -12,6 +12,7 @@ from urllib.parse import quote
 import pytest
 
 from automation.calls.custom_events import CustomEventRouter, to_invocation
+from automation.calls.delayed_events import DelayedEvents, allow_all
 from automation.calls.start_events import TraceContext, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription
 from automation.dead_letters.model import is_retryable_status, parse_dead_letter
@@ -20,12 +21,14 @@ from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
 from automation.outbox.outbox import EventRejected
 from automation.rollout_watcher import FunctionTriggers
+from kn_common.state_storage.system import REAL
 from runtimes.python.wrapper import durable
 from runtimes.python.wrapper.context import Context, correlation_id, parse_trace
 from runtimes.python.wrapper.events import decode
 from runtimes.python.wrapper.settings import Settings
 from service.cloudevents import decode as read
 from tests.automation.fakes import Broker
+from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases, expect_error
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
@@ -44,7 +47,10 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
     subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require_loaded.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Subscription('[{"type": "order.paid"}]')))
     broker.error = refusal
-    events = CustomEventRouter(subscribers, Mock(), delayed_events(), broker, watcher, FunctionTriggers(trigger), letters)
+    delayed = DelayedEvents(MemoryObjects(), Mock(), allow_all, Mock(), REAL.now, REAL)
+    events = CustomEventRouter(
+        subscribers, Mock(), delayed, broker, watcher, FunctionTriggers(trigger), letters
+    )
     with contextlib.closing(events):
         try:
             return await events.route(parse_dead_letter(message[0].items(), message[1]), TRACE), broker.sent

@@ -33,7 +33,9 @@ async def receives(entry, sender, tenant=None, find=None):
     subscribers.put(receiver, Subscription(json.dumps([entry])))
     senders = EventSenders(find or {sender.name: sender}.get, REAL)
     event = {"type": "paid", "source": default_source(sender), "thirdpartyid": sender.third_party_id}
-    with contextlib.closing(CustomEventRouter(subscribers, senders, Mock(), Mock(), Mock(), Mock())) as router:
+    with contextlib.closing(
+        CustomEventRouter(subscribers, senders, Mock(), Mock(), Mock(), Mock())
+    ) as router:
         functions = await router.subscribers_of(event)
         assert (await router.decide(event)).functions == tuple(functions)
     return functions == [receiver]

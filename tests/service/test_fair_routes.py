@@ -1,0 +1,155 @@
+"""For every route, a tenant that saturates it or holds it open stops neither another tenant nor the operator.
+
+The table is the route list, so a new route is covered without a change here.
+"""
+
+import asyncio
+import contextvars
+import re
+import threading
+
+import pytest
+
+from automation import requesters
+from automation.errors import DependencyUnavailable
+from automation.threads import FairExecutor, FairSemaphore
+from service.rate_limits import DEFAULT_RATES
+from service.route_policy import CONTROL_PLANE_ROUTES, EVENT_SENDER, RIGHTS, Port, TenantScope
+from service.routing import MAX_TENANT_REQUESTS
+from tests.service.messages import NEWER, structured
+from tests.service.rest_harness import TOKEN
+from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for, two_tenants
+from tests.service.test_tenant_routes import REQUESTS, name_of
+
+pytestmark = pytest.mark.virtual_clock
+
+ROUTES = sorted(
+    (
+        policy
+        for policy in CONTROL_PLANE_ROUTES
+        if policy.requirement in (*RIGHTS, EVENT_SENDER)
+        and policy.scope is not TenantScope.DENIED
+        and Port.HTTPS in policy.ports
+    ),
+    key=lambda policy: ("GET", "HEAD", "PUT", "POST", "DELETE").index(policy.method),
+)
+"""The routes that a tenant's token can use. Those that destroy objects come last."""
+FLOOD = DEFAULT_RATES["READ"].burst + 10
+IS_BUSY_TENANT = contextvars.ContextVar("is_busy_tenant", default=False)
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with two_tenants(tmp_path, read_rate=DEFAULT_RATES["READ"]) as world:
+        world.write_tokens(*(line.replace("rights=", "rights=tokens,") for line in TOKEN_FILE))
+        yield world
+
+
+class Stall:
+    """Blocks each thread that works for the busy tenant, under whichever name it was requested."""
+
+    def __init__(self, monkeypatch):
+        self.released, submit = threading.Event(), FairExecutor.submit
+
+        def block():
+            self.released.wait()
+            raise DependencyUnavailable("the storage did not respond")
+
+        def submit_or_block(executor, call, tenant):
+            return submit(executor, block if IS_BUSY_TENANT.get() else call, tenant)
+
+        monkeypatch.setattr(FairExecutor, "submit", submit_or_block)
+
+
+async def endless_body():
+    yield b"\x1f\x8b"
+    await asyncio.Event().wait()
+
+
+async def send(world, policy, token, ids, **changes):
+    path = re.sub("{(.+?)}", lambda parameter: ids[parameter[1]], policy.path)
+    options = {
+        kind: {
+            name: value.format(**ids) if isinstance(value, str) else value for name, value in values.items()
+        }
+        for kind, values in REQUESTS.get(name_of(policy), {}).items()
+    }
+    if policy.requirement == EVENT_SENDER:
+        options = structured(f"{NEWER}invoke.async", {}, subject="{third_party_id}/{parser_id}".format(**ids))
+    elif policy.path.endswith("/invocations"):  # The test's durable runs never finish.
+        options = {"headers": {"x-amz-invocation-type": "Event"}}
+    return await client_for(world, token).request(policy.method, path, **changes or options)
+
+
+async def flood(world, policy, count):
+    """Start the busy tenant's requests. Every second one is held open."""
+    ids = world.ids | vars(HELLO) | {"function:path": HELLO.name}
+    is_get = policy.method in ("GET", "HEAD")
+    context = contextvars.copy_context()
+    context.run(IS_BUSY_TENANT.set, True)
+    tasks = []
+    for number in range(count):
+        held = {"params": {"follow": "true"}} if is_get else {"content": endless_body()}
+        is_held = number % 2 and (policy.path.endswith("/logs") or not is_get)
+        request = send(world, policy, ACME, ids, **held if is_held else {})
+        tasks.append(asyncio.create_task(request, context=context.copy()))
+    await asyncio.sleep(0.1)
+    return tasks
+
+
+async def end(tasks, stall):
+    stall.released.set()
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+    await asyncio.sleep(3)  # The request rate recovers.
+    stall.released = threading.Event()
+
+
+@pytest.mark.long
+async def test_saturated_route_still_serves_another_tenant_and_the_operator(world, monkeypatch):
+    stall, stopped = Stall(monkeypatch), []
+    for policy in ROUTES:
+        tasks = await flood(world, policy, FLOOD)
+        for caller, token in (("tenant", SHOP), ("operator", TOKEN)):
+            request = asyncio.create_task(send(world, policy, token, world.ids))
+            tasks.append(request)
+            await asyncio.wait([request], timeout=20)
+            status = request.result().status_code if request.done() else "no response"
+            if status in (429, 500, 503, "no response"):
+                stopped.append((name_of(policy), caller, status))
+        await end(tasks, stall)
+
+    assert stopped == []
+
+
+@pytest.mark.parametrize(("token", "is_expected"), [(SHOP, "shop".__eq__), (TOKEN, requesters.is_operator)])
+async def test_every_slot_counts_for_the_credential_of_its_request(world, token, is_expected, monkeypatch):
+    """Covers the pools that a saturated request never reaches."""
+    add, current, wrong = FairSemaphore._add, contextvars.ContextVar("route", default=None), set()
+
+    def record(semaphore, tenant, count):
+        if count > 0 and current.get() and not is_expected(tenant):
+            wrong.add((current.get(), tenant))
+        add(semaphore, tenant, count)
+
+    monkeypatch.setattr(FairSemaphore, "_add", record)
+    world.automation.periodic_tasks.start()
+    for policy in ROUTES:
+        context = contextvars.copy_context()
+        context.run(current.set, name_of(policy))
+        await asyncio.create_task(send(world, policy, token, world.ids), context=context)
+        await asyncio.sleep(0.05)
+
+    assert wrong == set()
+
+
+async def test_tenant_cannot_hold_more_requests_than_its_share(world, monkeypatch):
+    stall, events = Stall(monkeypatch), next(policy for policy in ROUTES if policy.path == "/events")
+    tasks = await flood(world, events, 4 * MAX_TENANT_REQUESTS)
+
+    responses = [await client_for(world, token).get("/whoami") for token in (ACME, SHOP, TOKEN)]
+    await end(tasks, stall)
+
+    assert [response.status_code for response in responses] == [429, 200, 200]
+    assert f"{MAX_TENANT_REQUESTS} requests are in progress" in responses[0].text
