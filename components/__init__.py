@@ -15,6 +15,7 @@
   quotas          Quotas: ResourceQuota and LimitRange
   network         Network: NetworkPolicies
   admission       Admission: ValidatingAdmissionPolicies
+  public_api      PublicApi: the control plane's public address
   gitops          Gitops: Flux's Receivers, alerts and service account
   broker          Broker: the Broker and the control plane's Triggers
   observability   Observability: monitors, rules and dashboards

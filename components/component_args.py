@@ -25,7 +25,7 @@ from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
 from components.manifests.image_mirror import mirrored
-from components.manifests.knative import CALLER_ADDRESS_HEADER, GATEWAY_LABELS
+from components.manifests.knative import CALLER_ADDRESS_HEADER, EXTERNAL_GATEWAY_NAMESPACES, GATEWAY_LABELS
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
@@ -401,7 +401,8 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
     """Return the arguments of Network."""
     delivery, functions = args.delivery, args.functions
     # The namespace of a public gateway also has other pods, such as those that obtain its certificates.
-    gateway = GATEWAY_LABELS[args.knative.ingress] if functions.domain else {}
+    gateway = GATEWAY_LABELS[args.knative.ingress] if functions.domain or args.service.host else {}
+    external = EXTERNAL_GATEWAY_NAMESPACES.get(args.knative.ingress, args.neighbours.ingress_namespace)
     sinks = (delivery.sink_uri, delivery.scheduler_uri, functions.prometheus_uri, functions.loki_uri)
     return arguments(
         NetworkArgs,
@@ -414,6 +415,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         rabbitmq_namespace=args.rabbitmq.namespace,
         rabbitmq_tls=args.tls.enabled,
         gateway_labels=tuple(gateway.items()),
+        api_gateway_namespace=external if args.service.host else "",
         storage_endpoint=args.storage.endpoint,
         # With roles bound by OIDC, pods need no Pod Identity agent.
         pod_identity=not (places(args).is_empty or args.aws.knows_pods),
@@ -490,5 +492,5 @@ def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[
         scanned=args.scan.of_builds,
         rescanned=bool(args.scan.image),
         sidecars=bool(args.joined_mesh and args.joined_mesh.registries),
-        acme_solvers=args.functions.needs_certificates,
+        acme_solvers=args.functions.needs_certificates or bool(args.service.host),
     )

@@ -128,9 +128,11 @@ def read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
         return ""
 
 
-def find_function_domain(manifests: Sequence[Manifest]) -> str:
-    """Return the stack's `functionDomain`, or an empty string if it is not set."""
-    return read_service_variable(manifests, "FUNCTION_DOMAIN")
+def list_public_hosts(manifests: Sequence[Manifest]) -> list[str]:
+    """Return the DNS names that must resolve to the gateway: those of functions, and `serviceHost`."""
+    domain = read_service_variable(manifests, "FUNCTION_DOMAIN")
+    mapped = [manifest["metadata"]["name"] for manifest in manifests if manifest["kind"] == "DomainMapping"]
+    return [f"*.{domain}", *mapped] if domain else mapped
 
 
 def read_service_variable(manifests: Sequence[Manifest], name: str) -> str:

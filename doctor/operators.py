@@ -11,7 +11,7 @@ from components.operator_releases import EVENTING_RABBITMQ, OPERATORS, Operator,
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
-from doctor.network import find_function_domain
+from doctor.network import list_public_hosts
 from engine.kubernetes.objects.kinds import group_of, is_builtin
 
 _APP: Final = "app.kubernetes.io/name"
@@ -52,7 +52,7 @@ def required_kinds(manifests: Sequence[Manifest]) -> RequiredKinds:
         for manifest in manifests
         if manifest["kind"] == "KnativeServing"
     )
-    if has_issuer or find_function_domain(manifests):
+    if has_issuer or list_public_hosts(manifests):
         declared |= CERT_MANAGER_KINDS
     return frozenset({kind for kind in declared if not is_builtin(kind[0])} | {FUNCTION_KIND})
 

@@ -1,4 +1,4 @@
-"""Checks what public functions need: Knative's settings, an issuer, and a gateway on the internet."""
+"""Checks what public addresses need: Knative's settings, an issuer, and a gateway on the internet."""
 
 import contextlib
 import datetime
@@ -31,8 +31,8 @@ from doctor.load_balancer import check_annotations
 from doctor.network import (
     FUNCTIONS_POLICY,
     allowed_peers,
-    find_function_domain,
     find_manifest,
+    list_public_hosts,
     read_service_variable,
 )
 from doctor.operators import find_owned
@@ -49,13 +49,13 @@ _KOURIER_OVERRIDES: Final = frozenset({"CERTS_SECRET_NAME", "KOURIER_HTTPOPTION_
 
 
 def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check the prerequisites of public addresses, if the environment has a domain."""
+    """Check the prerequisites of public addresses, if the environment has any."""
     service, policy = (
         find_manifest(manifests, "Deployment", SERVICE),
         find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY),
     )
-    domain = find_function_domain(manifests)
-    if service is None or policy is None or not domain:
+    hosts = " and ".join(list_public_hosts(manifests))
+    if service is None or policy is None or not hosts:
         return
     managed_serving = next((manifest for manifest in manifests if manifest["kind"] == "KnativeServing"), None)
     serving = allowed_peers(policy)[0][0]
@@ -65,11 +65,12 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
     is_too_early = CERT_MANAGER in find_owned(manifests) and not LiveObjects(cluster).find(service)
     for finding in _check_issuer(cluster, config, serving):
         yield replace(finding, state=State.NOTE) if is_too_early else finding
-    header = read_service_variable(manifests, "FUNCTION_CLIENT_ADDRESS_HEADER")
-    yield from _check_caller_address(cluster, config, serving, header)
+    if read_service_variable(manifests, "FUNCTION_DOMAIN"):
+        header = read_service_variable(manifests, "FUNCTION_CLIENT_ADDRESS_HEADER")
+        yield from _check_caller_address(cluster, config, serving, header)
     if managed_serving:
         yield from check_annotations(cluster, managed_serving, _SUBJECT)
-    yield from _check_gateway(cluster, domain, is_managed=managed_serving is not None)
+    yield from _check_gateway(cluster, hosts, is_managed=managed_serving is not None)
     yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
 
@@ -195,8 +196,8 @@ def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
     return not config.get("kourier", {}).get("certs-secret-name") and _KOURIER_OVERRIDES.isdisjoint(overrides)
 
 
-def _check_gateway(cluster: Cluster, domain: str, *, is_managed: bool) -> Iterator[Finding]:
-    """Report the address that the domain must resolve to.
+def _check_gateway(cluster: Cluster, hosts: str, *, is_managed: bool) -> Iterator[Finding]:
+    """Report the address that the hosts must resolve to.
 
     A gateway without an address is not an error, because it may be behind a proxy.
     """
@@ -210,13 +211,13 @@ def _check_gateway(cluster: Cluster, domain: str, *, is_managed: bool) -> Iterat
     ]
     if addresses:
         yield Finding(
-            _SUBJECT, State.OK, f"the gateway is at {addresses[0]}; *.{domain} must resolve to this address"
+            _SUBJECT, State.OK, f"the gateway is at {addresses[0]}; {hosts} must resolve to this address"
         )
         return
     first_step = (
         "python -m engine up" if is_managed else "set the type of the gateway's Service to LoadBalancer"
     )
-    remedy = f"{first_step}; then point the DNS record *.{domain} to the gateway's address"
+    remedy = f"{first_step}; then point the DNS record {hosts} to the gateway's address"
     yield Finding(_SUBJECT, State.NOTE, "Knative's gateway has no external address", remedy)
 
 

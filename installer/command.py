@@ -43,6 +43,7 @@ _DEFAULT_STACK: Final = "dev"
 _PREFIX: Final = f"{project.PROJECT_NAME}:"
 _MARK: Final = f"{_PREFIX}installer"
 _CONTEXT: Final = "kubernetes:context"
+_HOST: Final = f"{_PREFIX}serviceHost"
 _TOKENS: Final = f"{_PREFIX}serviceApiTokens"
 
 
@@ -284,6 +285,10 @@ class _Installation:
         self._console.echo(f"  deploy a function:       kn-lambda init hello && kn-lambda deploy hello{flag}")
         self._console.echo(f"  get the console's link:  kn-lambda console{flag}")
         self._console.echo(f"  change the environment:  cd {shlex.quote(str(session.project.folder))}")
+        if host := config_values.text_of(session.file.config.get(_HOST, "")):
+            self._console.echo(
+                f"  connect tenants and CI:  kn-lambda context set NAME --server https://{host}"
+            )
         return Exit.SUCCESS
 
     def _run_test(self, context: str) -> int:

@@ -22,7 +22,14 @@ from kn_common.tls import create_client_context
 
 _CHUNK_BYTES: Final = 64 * 1024
 _TIMEOUT_SECONDS: Final = 30
+
+
+class _NoTarget(Exception):
+    """A Service has no pod or port to forward to. `Tunnel` recognizes the messages, as it does kubectl's."""
+
+
 _ERRORS: Final = (
+    _NoTarget,
     OSError,
     HTTPError,
     client.ApiException,
@@ -42,10 +49,7 @@ def main() -> str:
     local_port, _, service_port = args.ports.partition(":")
     try:
         api = connect_api(args.context)
-        target = _find_pod(api, args.namespace, args.service.partition("/")[2], int(service_port))
-        if target is None:
-            return "error: unable to forward port because pod is not running"
-        pod, port = target
+        pod, port = _find_pod(api, args.namespace, args.service.partition("/")[2], int(service_port))
         with socket.create_server(("127.0.0.1", int(local_port or 0))) as listener:
             sys.stdout.write(f"Forwarding from 127.0.0.1:{listener.getsockname()[1]} -> {port}\n")
             sys.stdout.flush()
@@ -71,20 +75,24 @@ def connect_api(context: str | None) -> Any:
     return client.CoreV1Api(api_client)
 
 
-def _find_pod(api: Any, namespace: str, name: str, service_port: int) -> tuple[str, int] | None:
-    """Return a running pod of a Service and its port. A ready pod is preferred."""
+def _find_pod(api: Any, namespace: str, name: str, service_port: int) -> tuple[str, int]:
+    """Return a running pod of a Service and its port. A ready pod is preferred. Raises _NoTarget."""
     spec = api.read_namespaced_service(name, namespace, _request_timeout=_TIMEOUT_SECONDS).spec
-    target = next(port.target_port for port in spec.ports if port.port == service_port)
+    target = next((port.target_port for port in spec.ports if port.port == service_port), None)
+    if target is None:
+        raise _NoTarget(f"Service {name} does not have a service port {service_port}")
     pods = api.list_namespaced_pod(
         namespace, label_selector=selector_text(spec.selector), _request_timeout=_TIMEOUT_SECONDS
     ).items
     running = [pod for pod in pods if pod.status.phase == "Running" and not pod.metadata.deletion_timestamp]
     if not running:
-        return None
+        raise _NoTarget("unable to forward port because pod is not running")
     pod = max(running, key=lambda pod: all(status.ready for status in pod.status.container_statuses or ()))
     named = {
         port.name: port.container_port for container in pod.spec.containers for port in container.ports or ()
     }
+    if isinstance(target, str) and target not in named:
+        raise _NoTarget(f"Pod '{pod.metadata.name}' does not have a named port '{target}'")
     return pod.metadata.name, named.get(target, target)
 
 

@@ -12,7 +12,7 @@ from engine.cli.exit_codes import CliError
 from installer.pod_watcher import PodWatcher
 from kn_common.kubernetes_client.rest import Client, NotFound
 from kn_lambda.errors import CommandError
-from kn_lambda.port_forwarding import Tunnel
+from kn_lambda.port_forwarding import CONTROL_PLANE_PROBES, Tunnel
 
 _AVAILABLE_SECONDS: Final = 120
 _POLL_SECONDS: Final = 2
@@ -46,7 +46,7 @@ def wait_for_control_plane(
 def request_readiness(kube: Mapping[str, str]) -> str:
     """Return why the control plane does not respond as ready through a tunnel, or "" if it does."""
     try:
-        with closing(Tunnel(kube, lambda _: None)) as tunnel:
+        with closing(Tunnel(kube, lambda _: None, CONTROL_PLANE_PROBES)) as tunnel:
             host = urlsplit(tunnel.url).netloc
             with closing(http.client.HTTPConnection(host, timeout=_REQUEST_SECONDS)) as connection:
                 connection.request("GET", "/ready")

@@ -146,7 +146,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
         console = console_pages.Console(**vars(service), conditions=environment_status.conditions)
         endpoints += console_pages.endpoints(console, sessions, read_rate)
-    ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
+    ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port, api=settings.api_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
     is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
     aws_endpoints = durable_sdk_api.endpoints(

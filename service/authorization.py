@@ -142,12 +142,18 @@ class EventAuthenticator:
                     raise
             else:
                 is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY
-                if context.message_id or is_from_broker or self._allows_anonymous:
+                allows_anonymous = self._allows_anonymous and Port.API not in request.scope["ports"]
+                if context.message_id or is_from_broker or allows_anonymous:
                     return
             if holder is None:
+                reason = (
+                    "this address accepts no anonymous requests"
+                    if self._allows_anonymous
+                    else "tenants are isolated in this environment"
+                )
                 raise Unauthorized(
-                    "tenants are isolated in this environment, so an event needs a token or a signature; "
-                    "send a token in the header `Authorization: Bearer <token>`"
+                    f"{reason}, so an event needs a token or a signature; send a token in the header "
+                    "`Authorization: Bearer <token>`"
                 )
         if permission or not holder.rights & _REPLAY_PERMISSIONS:
             holder.require(permission or DEPLOY)

@@ -106,6 +106,8 @@ class HttpSettings:
     """DURABLE_PORT: the port for checkpoints of durable functions. If 0, PORT is used."""
     broker_port: int = 0
     """BROKER_PORT: the port on which only the Broker delivers custom events. If 0, PORT is used."""
+    api_port: int = 0
+    """API_PORT: the port on which every request needs a credential. If 0, there is no such port."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -145,6 +147,7 @@ def read_http(
         read_rate=_read_rate(variables, "READ"),
         durable_port=variables.integer("DURABLE_PORT", 0, minimum=0, maximum=65535),
         broker_port=variables.integer("BROKER_PORT", 0, minimum=0, maximum=65535),
+        api_port=variables.integer("API_PORT", 0, minimum=0, maximum=65535),
         shutdown_grace_seconds=variables.seconds("SHUTDOWN_GRACE_SECONDS", 30),
         drain_delay_seconds=variables.seconds("DRAIN_DELAY_SECONDS", 0 if local else 3, minimum=0),
         tls=_read_tls(variables),

@@ -26,6 +26,8 @@ class Port(IntEnum):
     FUNCTIONS = network_policies.DURABLE_HTTP
     BROKER = network_policies.BROKER_HTTP
     """Only for the Broker, even if a gateway shares the first port."""
+    API = network_policies.API_HTTP
+    """For the CLI's port forwarding and for `serviceHost`. Only the console's sign-in needs no credential."""
 
 
 ANONYMOUS: Final = "none"
@@ -43,7 +45,9 @@ FUNCTION_POD: Final = "the caller is a function's pod"
 BUILD_CREDENTIAL: Final = "the credential of the build's monitor"
 """See `service.build_results`."""
 
-_DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
+_MAIN_PORTS: Final = (Port.HTTP, Port.HTTPS)
+"""The ports that every server has."""
+_DEFAULT_PORTS: Final = (*_MAIN_PORTS, Port.API)
 
 
 class TenantScope(StrEnum):
@@ -103,14 +107,19 @@ def _routes(
     ]
 
 
-_PROBES: Final = _routes(
-    ANONYMOUS,
-    "GET /health",
-    "GET /healthz",
-    "GET /ready",
-    "GET /readyz",
-    "GET /metrics",
-    scope=TenantScope.IGNORED,
+_HEALTH: Final = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz")
+_PROBES: Final = _routes(ANONYMOUS, *_HEALTH, "GET /metrics", scope=TenantScope.IGNORED, ports=_MAIN_PORTS)
+_DISCOVERY: Final = (
+    "OPTIONS /",
+    "OPTIONS /events",
+    "OPTIONS /cloud-events",
+    "OPTIONS /cloudevents",
+    "OPTIONS /build",
+    "GET /schemas",
+    "GET /schemas/{event_type}/{version}",
+    "POST /schemas/{event_type}/{version}",
+    "GET /asyncapi.json",
+    "GET /openapi.json",
 )
 _RUN: Final = "/2025-12-01/durable-executions/{arn:path}"
 _CALLBACK: Final = "/2025-12-01/durable-execution-callbacks/{callback:path}"
@@ -118,7 +127,7 @@ _CALLBACK: Final = "/2025-12-01/durable-execution-callbacks/{callback:path}"
 CONTROL_PLANE_ROUTES: Final = (
     # Triggers and the consumer deliver to `/`. For gateways it is an alias of /events.
     *_routes(BROKER_ONLY, "POST /", scope=TenantScope.EVENT, ports=(Port.HTTP,)),
-    *_routes(EVENT_SENDER, "POST /", scope=TenantScope.EVENT, ports=(Port.HTTPS,)),
+    *_routes(EVENT_SENDER, "POST /", scope=TenantScope.EVENT, ports=(Port.HTTPS, Port.API)),
     *_routes(
         EVENT_SENDER,
         "POST /events",
@@ -143,20 +152,8 @@ CONTROL_PLANE_ROUTES: Final = (
         ports=(Port.BROKER,),
     ),
     *_PROBES,
-    *_routes(
-        ANONYMOUS,
-        "OPTIONS /",
-        "OPTIONS /events",
-        "OPTIONS /cloud-events",
-        "OPTIONS /cloudevents",
-        "OPTIONS /build",
-        "GET /schemas",
-        "GET /schemas/{event_type}/{version}",
-        "POST /schemas/{event_type}/{version}",
-        "GET /asyncapi.json",
-        "GET /openapi.json",
-        scope=TenantScope.IGNORED,
-    ),
+    *_routes(ANONYMOUS, *_DISCOVERY, scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
+    *_routes(READ, *_HEALTH, *_DISCOVERY, scope=TenantScope.NO_TENANT_DATA, ports=(Port.API,)),
     *_routes(
         RUN_SECRET,
         f"POST {_RUN}/checkpoint",
@@ -368,7 +365,7 @@ CONTROL_PLANE_ROUTES: Final = (
 """Routes of the control plane. The console's routes exist only if it is enabled."""
 
 DEAD_LETTER_ROUTES: Final = (
-    *_routes(BROKER_ONLY, "POST /", scope=TenantScope.IGNORED),
+    *_routes(BROKER_ONLY, "POST /", scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
     *_PROBES,
     *_routes(
         READ,
@@ -376,6 +373,7 @@ DEAD_LETTER_ROUTES: Final = (
         "GET /api/dlq/letters",
         "GET /api/dlq/letters/{letter}",
         scope=TenantScope.FILTERED,
+        ports=_MAIN_PORTS,
     ),
     *_routes(
         OPERATE,
@@ -383,12 +381,16 @@ DEAD_LETTER_ROUTES: Final = (
         "POST /api/dlq/replay",
         "POST /api/dlq/purge",
         scope=TenantScope.FILTERED,
+        ports=_MAIN_PORTS,
     ),
-    *_routes(OPERATE, "POST /dlq/process", scope=TenantScope.DENIED),
+    *_routes(OPERATE, "POST /dlq/process", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
 )
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 
-CONSUMER_ROUTES: Final = (*_routes(ANONYMOUS, "POST /", scope=TenantScope.IGNORED), *_PROBES)
+CONSUMER_ROUTES: Final = (
+    *_routes(ANONYMOUS, "POST /", scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
+    *_PROBES,
+)
 """Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""
 
 PROGRAMS: Final[Mapping[str, Iterable[RoutePolicy]]] = {
@@ -419,6 +421,7 @@ The servers enforce this same table. A server does not start if it has a route t
 | {Port.HTTPS:d} | HTTPS. For gateways, and therefore for every client that a gateway admits. |
 | {Port.FUNCTIONS:d} | Requests from functions and isolated builds. Control plane only. |
 | {Port.BROKER:d} | Deliveries from the Broker. Control plane only. Never route a gateway to it. |
+| {Port.API:d} | HTTP. For the CLI and [`serviceHost`](../operations/public-api.md). Control plane only. |
 
 ## Authorization
 
@@ -427,7 +430,8 @@ The servers enforce this same table. A server does not start if it has a route t
 - "Token or session" means that the route also accepts a console session or an identity provider's token.
   With these credentials, requests other than GET must come from a console page.
 - A signature is required only if the stack sets `serviceSignatureKeys`. If it also sets `serviceSignedPaths`,
-  only those paths require one. With `tenantIsolation`, an event without a signature needs a token.
+  only those paths require one. With `tenantIsolation`, and always on port {Port.API:d}, an event without a
+  signature needs a token.
 - The Broker cannot sign its requests, so its routes require no credentials. Network policies must keep other
   clients away from those ports.
 - Most events require the `deploy` permission. This also applies to an event that the console sends.

@@ -63,12 +63,16 @@ class Ports:
 
     functions: int = 0
     broker: int = 0
+    api: int = 0
+    """The main port never takes this role, because the Broker has no credential."""
 
     def roles(self, scope: Scope) -> tuple[Port, ...]:
         """Return the roles of a request's port."""
         if scope.get("scheme") == "https":
             return (Port.HTTPS,)
         _, number = scope.get("server") or ("", None)  # `server` is optional in ASGI.
+        if number and number == self.api:
+            return (Port.API,)
         if number and number in (self.functions, self.broker):
             return (Port.FUNCTIONS if number == self.functions else Port.BROKER,)
         restricted = {Port.FUNCTIONS: self.functions, Port.BROKER: self.broker}

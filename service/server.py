@@ -135,7 +135,7 @@ class Server(uvicorn.Server):
         settings = self._settings
         if settings.tls and self._certificate:
             await self._listen(settings.tls.port, self._certificate.context)
-        for port in filter(None, (settings.durable_port, settings.broker_port)):
+        for port in filter(None, (settings.durable_port, settings.broker_port, settings.api_port)):
             await self._listen(port)
         address, *secure = self.addresses
         secure_field = {"secure_address": secure[0]} if secure else {}

@@ -52,7 +52,7 @@ def permissions(service_annotations: Mapping[str, str]) -> Iterator[str]:
 
 
 def domain_mapping(address: PublicAddress, service: Manifest, labels: dict[str, str]) -> Manifest:
-    """Return the DomainMapping that routes the address to a Knative Service."""
+    """Return the DomainMapping that routes the address to a Knative Service, or to a Service's port 80."""
     url, metadata = urlsplit(address.url), service["metadata"]
     # Without a certificate, the function is unreachable instead of being served in plain text.
     redirected = {"networking.knative.dev/http-protocol": "redirected"} if url.scheme == "https" else None

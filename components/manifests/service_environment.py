@@ -12,7 +12,7 @@ from components.manifests import kaniko
 from components.manifests.capacity import Capacity
 from components.manifests.containers import from_field, from_secret, variable
 from components.manifests.metadata import Manifest
-from components.manifests.network_policies import BROKER_HTTP, DURABLE_HTTP
+from components.manifests.network_policies import API_HTTP, BROKER_HTTP, DURABLE_HTTP
 
 if TYPE_CHECKING:
     import pulumi
@@ -103,7 +103,7 @@ class ServiceArgs:
     telemetry: Sequence[Manifest] = ()
     """OpenTelemetry variables."""
     api_tokens: "pulumi.Input[str] | None" = None
-    """API tokens, one per line. None disables the API."""
+    """API tokens, one per line. None disables the API and its port."""
     signature_keys: "pulumi.Input[str] | None" = None
     """Keys that verify external events, one per line. If None, no signature is required."""
     attestation_key: "pulumi.Input[str] | None" = None
@@ -143,6 +143,7 @@ def _values(args: ServiceArgs) -> dict[str, Any]:
     return {
         "ENVIRONMENT": args.environment,
         "LOG_LEVEL": args.log_level,
+        "API_PORT": str(API_HTTP) if args.api_tokens is not None else "",
         "BROKER_PORT": str(BROKER_HTTP),
         "DURABLE_PORT": str(DURABLE_HTTP),
         "BROKER_NAME": args.broker_name,

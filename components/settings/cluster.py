@@ -38,7 +38,7 @@ class KnativeSettings(Group):
     untagged_registries: tuple[str, ...] = setting(values.registries, ())
     """Registries that use plain HTTP. Knative does not resolve their tags to digests."""
     issuer: str = setting(values.label, "")
-    """cert-manager ClusterIssuer for the certificates of public functions.
+    """cert-manager ClusterIssuer for the certificates of public functions and of `serviceHost`.
 
     Setting it gives Kourier a load balancer and a default certificate.
 

@@ -26,21 +26,6 @@ KEEP: Final = "keep"
 _NONE: Final = "none"
 _OTHER_TENANTS: Final = "*"
 _DEFAULT_PUBLIC_INSTANCES: Final = 100
-_LABEL: Final = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
-_MAX_DOMAIN_LENGTH: Final = 200
-"""Leaves room for a function's name in the 253 characters of a host."""
-
-
-def _domain(value: str) -> str:
-    """Validate the parent domain of public function host names."""
-    is_cluster_local = f".{value}".endswith((".svc", ".cluster.local"))
-    if (
-        is_cluster_local
-        or len(value) > _MAX_DOMAIN_LENGTH
-        or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value)
-    ):
-        raise ValueError("expected a public domain name in lowercase, such as fn.example.com, without `*.`")
-    return value
 
 
 def _header(value: str) -> str:
@@ -237,7 +222,7 @@ class FunctionSettings(Group):
 
     Type: list of field names.
     """
-    domain: str = setting(_domain, "", variable="FUNCTION_DOMAIN")
+    domain: str = setting(values.public_domain, "", variable="FUNCTION_DOMAIN")
     """Domain under which public functions get their host names.
 
     Point `*.{domain}` at the gateway, and run `python -m doctor` to check the setup. Without a domain,

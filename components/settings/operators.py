@@ -65,10 +65,10 @@ class OperatorSettings(Group):
         if settings.environment == "local":
             return ()
         listed = {ALL, CLUSTER_OPERATOR, TOPOLOGY_OPERATOR}.intersection(self.operators)
+        has_public_hosts = settings.functions.domain or settings.service.host or settings.knative.issuer
         is_needed = {
             # The webhooks of RabbitMQ's operators get their certificates from cert-manager.
-            CERT_MANAGER: bool(settings.tls.enabled or settings.functions.domain or settings.knative.issuer)
-            or bool(listed),
+            CERT_MANAGER: bool(settings.tls.enabled or has_public_hosts or listed),
             KNATIVE_OPERATOR: settings.knative.managed,
             CLUSTER_OPERATOR: settings.rabbitmq.managed,
             TOPOLOGY_OPERATOR: True,

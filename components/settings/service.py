@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, ClassVar, Final
 from components.event_paths import EVENT_PATHS
 from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
+from components.naming import MAX_CERTIFICATE_HOST
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.event_signature_keys import parse_key_line
 from components.settings.fields import SECRET, Group, setting
+from components.settings.shared_settings import SharedSettings
 from components.settings.token_rules import token
 
 if TYPE_CHECKING:
@@ -91,6 +93,15 @@ class ServiceSettings(Group):
     """
     console: bool = setting(values.flag, False, variable="CONSOLE")
     """Whether the web console is enabled."""
+    host: str = setting(values.public_domain, "")
+    """Host name at which Knative's gateway publishes the API and the console, with TLS.
+
+    Every request there needs a credential, so it requires `serviceApiTokens`. The certificate comes from
+    `knativeIssuer`.
+
+    Type: domain name.
+    Default: none; the CLI connects through port forwarding.
+    """
     signature_keys: "pulumi.Output[str] | None" = setting(SECRET, None, lines=parse_key_line)
     """Keys that verify the signatures of events from external senders.
 
@@ -170,3 +181,27 @@ class ServiceSettings(Group):
             for low, minimum, high, maximum in pairs
             if minimum > maximum
         ]
+
+    def conflicts(self, settings: SharedSettings) -> list[str]:
+        """Reject a host that would have no authentication or no certificate, or that a tenant could claim."""
+        if not self.host:
+            return []
+        domain = settings.functions.domain
+        checks = (
+            (self.api_tokens is None, "serviceApiTokens is not set; set it, or remove serviceHost"),
+            (
+                settings.knative.managed and not settings.knative.issuer,
+                "knativeIssuer is not set; set it to a cert-manager ClusterIssuer for that host, or remove "
+                "serviceHost",
+            ),
+            (
+                len(self.host) > MAX_CERTIFICATE_HOST,
+                f"Knative issues certificates for at most {MAX_CERTIFICATE_HOST} characters; choose a "
+                "shorter host name",
+            ),
+            (
+                domain and self.host.endswith(f".{domain}"),
+                f"the host names below functionDomain belong to functions; choose one outside {domain}",
+            ),
+        )
+        return [f"serviceHost is '{self.host}', but {problem}" for applies, problem in checks if applies]

@@ -55,6 +55,9 @@ class _Service(Protocol):
     @property
     def console(self) -> bool: ...
 
+    @property
+    def host(self) -> str: ...
+
 
 class SharedSettings(Protocol):
     """The part of PlatformSettings that validation across groups reads."""

@@ -20,6 +20,9 @@ _REGISTRY: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:\d{1,5}
 _URL: Final = re.compile(r"https?://[^\s/?#{}]+[!-~]*", re.IGNORECASE)
 _ANNOTATION: Final = re.compile(rf"({_HOST.pattern}/)?[A-Za-z0-9]([A-Za-z0-9._-]{{0,61}}[A-Za-z0-9])?")
 _SHARE: Final = re.compile(r"[1-9][0-9]?")
+_DOMAIN_LABEL: Final = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_MAX_DOMAIN_LENGTH: Final = 200
+"""Leaves room for a function's name in the 253 characters of a host."""
 
 
 def text(value: str) -> str:
@@ -241,3 +244,15 @@ secret_arn: Final = matching(
     "arn:aws:secretsmanager:us-west-2:123456789012:secret:ecr-pullthroughcache/docker-hub-AbCdEf",
 )
 """A secret of Secrets Manager with the name prefix that ECR requires."""
+
+
+def public_domain(value: str) -> str:
+    """Validate a domain name that Knative's gateway can serve."""
+    is_cluster_local = f".{value}".endswith((".svc", ".cluster.local"))
+    if (
+        is_cluster_local
+        or len(value) > _MAX_DOMAIN_LENGTH
+        or not re.fullmatch(rf"(?:{_DOMAIN_LABEL}\.)*{_DOMAIN_LABEL}", value)
+    ):
+        raise ValueError("expected a public domain name in lowercase, such as fn.example.com, without `*.`")
+    return value

@@ -110,7 +110,11 @@ def _check_control_plane(service: Service) -> Iterator[CheckResult]:
         return
     yield "network", True, f"{target} accepts connections", ""
     try:
-        ready = service.request("GET", "/ready", accept=(503,)).json()
+        response = service.request("GET", "/ready", accept=(401, 503))
+        if response.status == 401:  # The API port requires a token on every route.
+            yield from _check_token(service)
+            return
+        ready = response.json()
         version = str(ready["version"] or "")
     except CommandError as error:
         remedy = "the server is not a Knative Lambda control plane, or its certificate is not trusted"

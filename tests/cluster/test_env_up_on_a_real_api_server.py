@@ -120,6 +120,24 @@ def test_installation_continues_after_interruptions_and_shares_the_cluster(works
     assert "belongs to the context" in workstation.up("--kube-context=another", status=2)
 
 
+def test_api_is_published_and_withdrawn(workstation, empty_cluster):
+    host, service = "lambda.example.com", f"/api/v1/namespaces/{NAMESPACE}/services/knative-lambda-api"
+    mapping = f"/apis/serving.knative.dev/v1beta1/namespaces/{NAMESPACE}/domainmappings/{host}"
+    keys = ("eventingDelivery=amqp", "knativeIssuer=letsencrypt", f"serviceHost={host}")
+
+    output = workstation.up(*workstation.first_flags, *(f"--config={key}" for key in keys))
+
+    assert f"--server https://{host}" in output
+    assert workstation.read_contexts()["contexts"]["dev"]["kube"]["namespace"] == NAMESPACE
+    assert empty_cluster.call(mapping)["spec"]["ref"]["name"] == "knative-lambda-api"
+    assert [port["targetPort"] for port in empty_cluster.call(service)["spec"]["ports"]] == [8083]
+
+    workstation.run("config", "rm", "serviceHost", "--cwd=platform")
+    workstation.up()
+
+    assert not any(map(empty_cluster.exists, (mapping, service)))
+
+
 def test_bundle_upgrade_and_reinstallation(workstation, empty_cluster, operators_mirror):
     workstation.run("bundle", "bundle", f"--mirror={operators_mirror}")
     keys = ("eventingDelivery=amqp", "tlsEnabled=false", "imageMirror=mirror.test", "knativeVersion=1.21")

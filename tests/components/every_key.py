@@ -171,6 +171,7 @@ TABLE = {
     "secretsStored": (("rabbitmq",), "storage, state,registry"),
     "serviceConsole": (False, "true"),
     "serviceDeployManagesTokens": (True, "false"),
+    "serviceHost": ("", ""),
     "serviceImage": ("", "ghcr.io/owner/service:1"),
     "serviceLimitsMib": (None, "40"),
     "serviceLimitsMillicores": (None, "30"),

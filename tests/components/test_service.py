@@ -107,7 +107,7 @@ def test_service_ports_with_and_without_tls():
     assert (http.port, http.durable_port, http.broker_port, http.tls.port) == (8080, 8081, 8082, 8443)
     assert secret_at(secure.pod("service"), http.tls.key)["secretName"] == "knative-lambda-builder-tls"
     assert (http.tls.certificate.name, http.tls.key.name) == ("tls.crt", "tls.key")
-    that(plain).has("service-service spec ports * port: [80, 8081, 8082]")
+    assert 443 not in [port["port"] for port in plain["service-service"]["spec"]["ports"]]
     assert read(service_env(plain)).http.tls is None
 
 

@@ -2,6 +2,7 @@
 
 import datetime
 
+from components.manifests import public_api
 from components.manifests.knative import (
     CALLER_ADDRESS_CONFIG,
     DOMAIN_MAPPING_CONFIG,
@@ -41,6 +42,17 @@ def check(manifests=None, **objects):
         cluster(*SERVED, **PUBLIC | objects), manifests or stack()
     )
     return format_findings(finding for finding in findings if finding.state != "ok")
+
+
+def test_checks_the_host_of_the_api_without_a_function_domain():
+    manifests = [*stack(domain="", header=""), public_api.mapping("lambda.example.com", "own")]
+
+    findings = public_addresses.check_public_addresses(cluster(*SERVED, **PUBLIC), manifests)
+
+    assert "; lambda.example.com must resolve to this address" in format_findings(findings)
+    assert check(manifests) == ""
+    assert "ClusterIssuer letsencrypt is not ready" in check(manifests, **{ISSUER: ready("False")})
+    assert operators.required_kinds(manifests) >= operators.CERT_MANAGER_KINDS
 
 
 @cases(

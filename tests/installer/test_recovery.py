@@ -122,6 +122,6 @@ def test_only_a_ready_response_counts(monkeypatch, status, problem):
     with TinyServer() as server:
         server.answers.append(Response(status))
         tunnel = SimpleNamespace(url=server.url, close=lambda: None)
-        monkeypatch.setattr(readiness, "Tunnel", lambda kube, notify: tunnel)
+        monkeypatch.setattr(readiness, "Tunnel", lambda kube, notify, target: tunnel)
 
         assert readiness.request_readiness({}) == problem

@@ -260,10 +260,27 @@ def test_tunnel_retries_reconnects_and_closes(kubectl, here):
     with Service(IN_A_CLUSTER, (messages := []).append) as service:
         assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
-    assert (here / "calls").read_text() == f"{call} :80\n" * 2 + f"{call} {port}:80\n"
+    assert (here / "calls").read_text() == f"{call} :8083\n" * 2 + f"{call} {port}:8083\n"
     assert messages[0] == "the control plane is starting; retrying for 60 s"
     assert messages[1].endswith("is restarting: a warning error: lost connection to pod")
     assert service._tunnel._process.poll() is not None
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        "Service knative-lambda-builder does not have a service port 8083",
+        "Pod 'knative-lambda-builder-1' does not have a named port 'api'",
+    ],
+)
+def test_tunnel_falls_back_to_the_main_port_of_an_older_control_plane(error, kubectl):
+    kubectl(f"""#!/bin/sh
+case "$*" in *:8083) echo "error: {error}"; exit 1;; esac
+echo "Forwarding from 127.0.0.1:${{4#:}} -> 8080"
+exec /bin/sleep 600
+""")
+    with Service(IN_A_CLUSTER, (messages := []).append) as service:
+        assert (service.url, messages) == ("http://127.0.0.1:80", [])
 
 
 def test_failed_tunnel_reports_reason(kubectl):

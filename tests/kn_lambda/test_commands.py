@@ -321,6 +321,12 @@ def test_doctor_reports_control_plane_findings(broker, unknown, status, said, cl
     assert cli("doctor", health, caller, broker, unknown)[:2] == (status, containing(said))
 
 
+def test_doctor_blames_the_token_if_the_api_port_rejects_it(cli, server, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
+    server.handler = lambda request: json_response(401, error="unknown token")
+    assert cli("doctor")[:2] == (Exit.UNREACHABLE, containing("set KN_LAMBDA_TOKEN to a valid token"))
+
+
 @cases(
     ("", ".function.schema.json event.json function.yaml parser.py requirements.txt test_parser.py"),
     (

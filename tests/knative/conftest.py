@@ -22,7 +22,7 @@ from tests.infrastructure.commands import require_program, require_root
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
 from tests.infrastructure.processes import Supervisor
 from tests.knative import cert_manager, gateway, rabbitmq, serving
-from tests.knative.functions import DOMAIN, Function
+from tests.knative.functions import API_HOST, DOMAIN, Function
 from tests.knative.installer import Installer
 from tests.node import servers
 from tests.node.conftest import FUNCTIONS, is_reachable, registries, settings  # noqa: F401
@@ -134,6 +134,7 @@ def stack_config(
         "rabbitmqNamespace": f"{config['namespace']}-rabbitmq",
         "rabbitmqStorageClass": storage_class,
         "functionDomain": DOMAIN,
+        "serviceHost": API_HOST,
         "tlsEnabled": "false",
         "observabilityEnabled": "false",
         "scanImage": images.scanner,

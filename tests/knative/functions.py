@@ -8,6 +8,7 @@ from tests.node.environment import DEPLOYER, IDS, Environment
 from tests.waiting import eventually
 
 DOMAIN = "fn.example.com"
+API_HOST = "lambda.example.org"
 TENANT = "tp"
 """The tenant of the events and CLI commands that `Environment` sends."""
 SECONDS = 420

@@ -54,16 +54,16 @@ def define_objects(python_image: str) -> list[Manifest]:
 
 
 def get_from_outside(
-    server: Server, host: str, headers: Mapping[str, str] | None = None, ca: str = ""
+    server: Server, host: str, headers: Mapping[str, str] | None = None, ca: str = "", path: str = "/"
 ) -> tuple[int, str]:
-    """GET a host's root through the external Service. With a CA certificate, use verified HTTPS."""
+    """GET a host's path through the external Service. With a CA certificate, use verified HTTPS."""
     address = server.call(f"/api/v1/namespaces/{NAMESPACE}/services/{EXTERNAL_SERVICE}")["spec"]["clusterIP"]
     with closing(http.client.HTTPConnection(host)) as connection:
         connection.sock = socket.create_connection((address, 443 if ca else 80), timeout=120)
         if ca:
             context = ssl.create_default_context(cadata=ca)
             connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
-        connection.request("GET", "/", headers=dict(headers or {}))
+        connection.request("GET", path, headers=dict(headers or {}))
         response = connection.getresponse()
         return response.status, response.read().decode()
 

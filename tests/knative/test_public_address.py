@@ -1,10 +1,13 @@
-"""A public function behind a DomainMapping, with a certificate and a token."""
+"""A public function and the API behind DomainMappings, with a certificate and a token."""
 
 import base64
+import contextlib
 import secrets
+import ssl
 
 from tests.knative import gateway
-from tests.knative.functions import DOMAIN, SECONDS, TENANT
+from tests.knative.functions import API_HOST, DOMAIN, SECONDS, TENANT
+from tests.node.environment import DEPLOYER
 from tests.node.servers import applied
 from tests.waiting import eventually
 
@@ -46,3 +49,19 @@ def test_a_public_address_requires_its_token_and_closes_on_deletion(create_funct
 
         eventually(lambda: not environment.exists(MAPPING), SECONDS)
         eventually(lambda: gateway.get_from_outside(server, HOST)[0] == 404)
+
+
+def test_the_api_host_requires_a_token(environment, server):
+    secret = f"/api/v1/namespaces/{{}}/secrets/{API_HOST}"
+    eventually(lambda: environment.exists(secret), SECONDS)
+    ca = base64.b64decode(environment.get(secret)["data"]["ca.crt"]).decode()
+    authorized = {"Authorization": f"Bearer {DEPLOYER}"}
+
+    def get(path: str, headers: dict[str, str]) -> int | None:
+        with contextlib.suppress(ssl.SSLError):  # The gateway has not loaded the certificate yet.
+            return gateway.get_from_outside(server, API_HOST, headers, ca, path)[0]
+        return None
+
+    eventually(lambda: get("/whoami", authorized) == 200, SECONDS)
+    assert [get(path, {}) for path in ("/whoami", "/ready", "/metrics")] == [401, 401, 404]
+    assert gateway.get_from_outside(server, API_HOST, authorized, path="/whoami")[0] == 301

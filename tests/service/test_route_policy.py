@@ -90,6 +90,8 @@ REQUIRED_PERMISSIONS = {
     "deploy": """
         PUT /functions/{third_party_id}/{parser_id}/code/{sha256}
         POST /2015-03-31/functions/{function:path}/invocations
+        POST /functions/{third_party_id}/{parser_id}/secrets
+        POST /tenants/{third_party_id}/secrets
         PUT /functions/{third_party_id}/{parser_id}/secrets/{key}
         DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
         POST /functions/{third_party_id}/{parser_id}/secrets
@@ -231,7 +233,7 @@ def signing(make, signatures):
 @pytest.fixture
 def world(signing, issuer, nobody):
     """A platform with every option: console, OIDC provider, signature keys and separate ports."""
-    ports = {"durable_port": 8081, "broker_port": 8082}
+    ports = {"durable_port": 8081, "broker_port": 8082, "api_port": 8083}
     settings = {"function_url": f"{nobody}/{{name}}"}
     return signing(
         console=True, identity=issuer.settings(), webhook_origins=("*",), settings=settings, **ports
@@ -323,6 +325,7 @@ async def test_each_port_serves_only_its_routes(world):
         8443: names - BROKER_ROUTES - FUNCTION_ROUTES,
         8081: FUNCTION_ROUTES | {name for name in names if name.endswith(of_runs)},
         8082: BROKER_ROUTES,
+        8083: names - BROKER_ROUTES - FUNCTION_ROUTES - {"GET /metrics"},
     }.items():
         served = [
             name
@@ -330,6 +333,36 @@ async def test_each_port_serves_only_its_routes(world):
             if not re.search(elsewhere, (await request_route(world, port, name, token))[1])
         ]
         assert set(served) == wanted, port
+
+
+@cases(False, True)
+async def test_api_port_requires_a_credential_on_every_route(has_keys, make, signatures):
+    """Tenants are not isolated here, so the main port accepts anonymous events unless there are keys."""
+    world = make(
+        console=True,
+        webhook_origins=("*",),
+        api_port=8083,
+        **({"signatures": signatures} if has_keys else {}),
+    )
+    statuses = {
+        name: (await request_route(world, 8083, name, SAME_ORIGIN))[0]
+        for policy in route_policy.CONTROL_PLANE_ROUTES
+        if policy.requirement != route_policy.RUN_SECRET  # the credential is in the path or the body
+        for name in names_of([policy])
+    }
+
+    answered = {name for name, status in statuses.items() if status not in (401, 404)}
+    assert answered <= {*SIGN_IN_ROUTES, "GET /console/static/{name}"}
+    assert {statuses[f"POST {path}"] for path in EVENT_PATHS} == {401}
+    assert (await at(world, 8080).post_event(structured(**ORDER), "/")).status_code == 400, "no subscriber"
+
+
+async def test_api_port_accepts_tokens_and_signatures(world):
+    assert (await at(world, 8083, "reader").get("/ready")).json()["version"]
+    for path in EVENT_PATHS:
+        with_token = await at(world, 8083, "deployer").post_event(structured(**ORDER), path)
+        signed = await at(world, 8083).post_event(sign(structured(**ORDER)), path)
+        assert all("no function subscribes" in response.text for response in (with_token, signed))
 
 
 ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyid": "shop"}

@@ -189,22 +189,25 @@ async def status_of(method, url, folder):
 
 @pytest.fixture
 def restricted_ports():
-    """Values for DURABLE_PORT and BROKER_PORT, where 0 does not select a free port."""
-    with reserve_port() as functions, reserve_port() as broker:
-        yield functions, broker
+    """Values for DURABLE_PORT, BROKER_PORT and API_PORT, where 0 does not select a free port."""
+    with reserve_port() as functions, reserve_port() as broker, reserve_port() as api:
+        yield {"durable_port": functions, "broker_port": broker, "api_port": api}
 
 
 async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, restricted_ports, tmp_path):
     issue(tmp_path)
-    functions, broker = restricted_ports
+    variables = {name.upper(): str(port) for name, port in restricted_ports.items()}
     automation.foreign_events = None
-    app = serve(durable_port=functions, broker_port=broker).app
-    async with run_server(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server:
+    app = serve(**restricted_ports).app
+    async with run_server(app, tmp_path, **variables) as server:
         (line,) = logged("listening")
         assert [line["address"], line["secure_address"]] == server.addresses
         assert [address.partition(":")[0] for address in server.addresses] == ["http", "https"]
-        addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in (functions, broker))]
-        for path, statuses in [("foreign-events", [404, 404, 403, 400]), ("events", [400, 400, 403, 404])]:
+        addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in restricted_ports.values())]
+        for path, statuses in [
+            ("foreign-events", [404, 404, 403, 400, 404]),
+            ("events", [400, 400, 403, 404, 401]),
+        ]:
             actual = [await status_of("POST", f"{address}/{path}", tmp_path) for address in addresses]
             assert actual == statuses, "400 is said of an empty event"
 

@@ -167,6 +167,7 @@ VARIABLES = [
     ("DEPLOY_MANAGES_TOKENS", "http.deploy_manages_tokens", True, False, None),
     ("CONSOLE", "http.console", False, True, None),
     ("DURABLE_PORT", "http.durable_port", 0, 8081, None),
+    ("API_PORT", "http.api_port", 0, 8083, None),
     ("BROKER_PORT", "http.broker_port", 0, 8082, None),
 ]
 

@@ -39,6 +39,7 @@ MISSING = {
     "token_id": "5" * 12,
 }
 """IDs of objects that do not exist, by path parameter."""
+SCHEMA = {"event_type": DELETE, "version": "v1.0"}
 REQUESTS = {
     "GET /logs": {"params": {"correlation_id": CORRELATION_ID}},
     "GET /provenance": {"params": {"digest": "{digest}"}},
@@ -80,7 +81,7 @@ def reads_credentials(policy):
 @pytest.fixture
 async def world(tmp_path, issuer):
     identity = issuer.settings(tenant_claim="org", tenant_rights={"*": frozenset({"deploy", "approve"})})
-    async with two_tenants(tmp_path, identity=identity, broker_port=8082) as world:
+    async with two_tenants(tmp_path, identity=identity, broker_port=8082, api_port=8083) as world:
         yield world
 
 
@@ -88,7 +89,7 @@ async def request_route(app, policy, headers, ids):
     """Return the status and text of a route's response, without the IDs that the request itself named."""
     port = Port.HTTPS if Port.HTTPS in policy.ports else policy.ports[0]
     base_url = f"{'https' if port is Port.HTTPS else 'http'}://service:{port:d}"
-    path = re.sub("{(.+?)}", lambda parameter: ids[parameter[1]], policy.path)
+    path = re.sub("{(.+?)}", lambda parameter: (SCHEMA | ids)[parameter[1]], policy.path)
     options = {
         kind: {
             name: value.format(**ids) if isinstance(value, str) else value for name, value in values.items()
@@ -119,6 +120,9 @@ async def snapshot(world):
 def expected_status(policy):
     if policy.scope is TenantScope.DENIED or name_of(policy) == "POST /tokens":
         return 403
+    if policy.scope is TenantScope.NO_TENANT_DATA:
+        # The handshake is disabled, and the type in SCHEMA has no conversion.
+        return {"OPTIONS": 405, "POST": 404}.get(policy.method, 200)
     names_function = policy.scope is TenantScope.EVENT or name_of(policy) in (
         "POST /console/events",
         "POST /console/new",

@@ -135,7 +135,7 @@ SECTIONS = (
     ),
     Section(
         "Control plane",
-        "service(Image|Replicas|Max|Requests|Limits|Log|Passphrase|Console|Source)",
+        "service(Image|Replicas|Max|Requests|Limits|Log|Passphrase|Console|Host|Source)",
         "The control plane is the Deployment `knative-lambda-builder`. In `local`, it is a process.",
     ),
     Section(

@@ -1,0 +1,40 @@
+"""The replacement of `kubectl port-forward` selects ports, and reports missing ones, as kubectl does."""
+
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from components.manifests.network_policies import API_HTTP
+from installer import port_forward
+from kn_lambda import port_forwarding
+
+
+def make_api(service_ports, pod_ports):
+    ports = [SimpleNamespace(port=port, target_port=name) for name, port in service_ports.items()]
+    named = [SimpleNamespace(name=name, container_port=port) for name, port in pod_ports.items()]
+    service = SimpleNamespace(spec=SimpleNamespace(ports=ports, selector={"app": "service"}))
+    pod = SimpleNamespace(
+        metadata=SimpleNamespace(name="pod-1", deletion_timestamp=None),
+        spec=SimpleNamespace(containers=[SimpleNamespace(ports=named)]),
+        status=SimpleNamespace(phase="Running", container_statuses=[]),
+    )
+    return SimpleNamespace(
+        read_namespaced_service=lambda *_, **__: service,
+        list_namespaced_pod=lambda *_, **__: SimpleNamespace(items=[pod]),
+    )
+
+
+def test_tunnel_of_the_cli_ends_at_the_api_port():
+    api = make_api({"http": 80, "api": API_HTTP}, {"http": 8080, "api": API_HTTP})
+    target = port_forwarding._CONTROL_PLANE
+
+    assert port_forward._find_pod(api, "own", target.service, target.port) == ("pod-1", API_HTTP)
+
+
+@pytest.mark.parametrize("service_ports", [{"http": 80}, {"http": 80, "api": API_HTTP}])
+def test_tunnel_recognizes_the_error_for_a_missing_port(service_ports, monkeypatch):
+    monkeypatch.setattr(port_forward, "connect_api", lambda _: make_api(service_ports, {"http": 8080}))
+    monkeypatch.setattr(sys, "argv", ["", "port-forward", "service/control-plane", f":{API_HTTP}"])
+
+    assert port_forwarding._NO_SUCH_PORT.search(port_forward.main())
