@@ -13,12 +13,12 @@ from http import HTTPStatus
 from typing import Any, Final
 from urllib.error import URLError
 
-from automation.calls.function_events import translate_violations
 from automation.calls.subscribers import HOPS, Subscribers, Subscription, next_hop
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.model import FunctionId
+from automation.events.tenant_checks import translate_violations
 from kn_lambda.dev_process import Reply, build_invocation, post_event
 from kn_lambda.output import Output, sanitize
 

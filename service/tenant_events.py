@@ -9,9 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.app import Automation
-from automation.dead_letters.model import REJECTION_ATTRIBUTE
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
-from automation.events.http_binding import HOLDS_EVENTS, NESTED_EVENTS_PREFIX
 from automation.events.model import (
     BuildCancel,
     BuildRequest,
@@ -26,6 +24,7 @@ from automation.events.model import (
     JobStart,
     ServiceDelete,
 )
+from automation.events.tenant_checks import check_tenant_event
 from automation.functions import tenant_images
 from automation.functions.admission import foreign_secret_problems, list_secret_variables
 from automation.settings import AutomationSettings
@@ -48,7 +47,7 @@ _ALLOWED_EVENTS: Final = (
 
 
 def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
-    """Return the event to process for a tenant's credential. Raises AccessDenied or a 404 error."""
+    """Return the event to process for a tenant's credential. Raises PlatformError."""
     if isinstance(event, CustomEvent):
         return _restrict_custom_event(event, tenant, automation)
     if event.function:
@@ -84,15 +83,7 @@ def _restrict_custom_event(event: CustomEvent, tenant: str, automation: Automati
             f"source: {format_value(source)} is shared with all tenants, but this credential is restricted "
             f"to tenant {tenant}; use another source"
         )
-    content_type = str(attributes.get("datacontenttype", "")).strip().lower()
-    if (
-        content_type.startswith(NESTED_EVENTS_PREFIX)
-        or {HOLDS_EVENTS, REJECTION_ATTRIBUTE} & attributes.keys()
-    ):
-        raise AccessDenied(
-            f"a credential of tenant {tenant} cannot send an event that contains other events; send them "
-            "as a batch"
-        )
+    check_tenant_event(attributes.items())
     return replace(event, attributes=attributes)
 
 

@@ -25,7 +25,7 @@ from automation import large_payloads
 from automation.calls import subscribers as chains
 from automation.calls.delayed_events import DelayedEvents
 from automation.calls.event_sources import EventSenders
-from automation.calls.function_events import CheckedEvent, translate_violations
+from automation.calls.function_events import CheckedEvent
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
@@ -52,6 +52,7 @@ from automation.events.model import (
     to_json_text,
 )
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
+from automation.events.tenant_checks import translate_violations
 from automation.events.types import NEWER
 from automation.outbox.cloudevents import Message, structured
 from automation.outbox.outbox import EventRejected, EventSink

@@ -21,6 +21,7 @@ from automation.dead_letters.model import (
     SelectedMessage,
     Visit,
 )
+from automation.dead_letters.tenant_replays import check_replay
 from automation.dead_letters.views import (
     CATEGORIES,
     MAX_NAMED,
@@ -69,7 +70,7 @@ Admit = Callable[[Message], None]
 
 
 def _admit_all(event: Message) -> None:
-    """Allow the platform's own replays, because the Broker has already accepted these events."""
+    """Allow the platform's own replays, which have no requester."""
 
 
 class ReplayMetrics(Protocol):
@@ -295,6 +296,7 @@ class DeadLetterManager:
         try:
             event = to_replay_message(selected.message, stored)
             admit(event)
+            check_replay(event)
             await session.replay(selected, event)
         except NotAllowed as error:
             report.denied.append({**ids, "error": str(error)})

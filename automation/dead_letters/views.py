@@ -23,7 +23,7 @@ from automation.dead_letters.model import (
     structured_attributes,
 )
 from automation.errors import InvalidEvent
-from automation.events.field_readers import tenant_of
+from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.model import FunctionId
 from automation.events.types import LEGACY, NEWER
@@ -184,13 +184,24 @@ def describe(message: Message, *, most_replays: int) -> DeadLetterInfo:
         category=POISON
         if replays >= most_replays
         else PERMANENT
-        if reason in _PERMANENT_REASONS
+        if reason in _PERMANENT_REASONS or _starts_other_tenant(attributes)
         else TRANSIENT,
         replays=replays,
         kept_at=message.timestamp,
         routing_key=attributes.get("type", ""),
         size_bytes=len(message.body),
     )
+
+
+def _starts_other_tenant(attributes: Mapping[str, str]) -> bool:
+    """Return whether a tenant's event would invoke another tenant's function.
+
+    That is legitimate only for a shared source, which the dead-letter service cannot tell from a forgery. A
+    person therefore has to replay it.
+    """
+    tenant = attributes.get(TENANT_ATTRIBUTE)
+    is_start = attributes.get("type") == START_EVENT
+    return bool(is_start and tenant and attributes.get("source") != start_source(tenant))
 
 
 def detail(message: Message, info: DeadLetterInfo, now: datetime.datetime) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The rules for the attributes of an event that a function publishes or returns.
+"""The rules for the attributes of an event that a tenant's function or credential sends.
 
 The control plane, `kn-lambda dev` and `FakeContext` all apply this module. `FakeContext` runs in users' test
 processes, where `automation` is not on the import path. The module therefore imports only the standard

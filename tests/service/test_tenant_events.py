@@ -1,6 +1,7 @@
 """The events that a tenant's token or signature key may send."""
 
 import base64
+import json
 import re
 import uuid
 
@@ -163,6 +164,17 @@ async def test_custom_event_reaches_only_the_senders_tenant(world, send):
     ]:
         assert (await send("order.paid", {}, **attributes)).status_code == 403, attributes
     assert world.starts.sent == []
+
+
+@pytest.mark.parametrize("kind", [DEPLOY.replace(".", "%2E", 1), f" {DEPLOY}", f'"{DEPLOY}"'])
+async def test_credential_cannot_send_a_type_that_reads_as_a_command(world, send, kind):
+    subscription = Subscription(json.dumps([{"type": kind}]))
+    world.automation.subscribers.put(FunctionId("acme", "any"), subscription)
+
+    response = await send(kind, {})
+
+    assert (response.status_code, world.starts.sent) == (400, [])
+    assert "remove percent signs, quotes" in response.text
 
 
 async def test_rejected_event_of_a_tenant_key_is_not_dead_lettered(world, program):

@@ -19,6 +19,8 @@ from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.event_rules import MAX_ATTRIBUTES_BYTES
 from automation.events.http_binding import STRUCTURED
+from automation.events.parser import MUTATING_TYPES
+from components.manifests.function import START_EVENT
 from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
 
@@ -207,6 +209,49 @@ async def test_related_failures_are_replayed_gradually():
     for remaining in (["b"], []):
         await manager.replay_due()
         assert [message.message_id for message in waiting] == remaining
+
+
+COMMAND, INVOKE = "io.knative.lambda.command.function.deploy", "io.knative.lambda.invoke.async"
+ENCODED_COMMAND = COMMAND.replace(".", "%2E", 1)
+OF_ACME = {"thirdpartyid": "acme", "knativeerrorcode": "503"}
+OTHER_FUNCTION = {"third_party_id": "shop", "parser_id": "orders"}
+
+
+async def count_replays(letter):
+    """Return whether the scheduled replay publishes a dead letter, and whether an operator's does."""
+    scheduled = await manager_of([stored(letter)]).replay_due()
+    manual = await manager_of([stored(letter)]).replay(
+        model.DeadLetterQueue.WAITING, views.Query(), force=True
+    )
+    return len(scheduled.replayed), len(manual.replayed)
+
+
+@pytest.mark.parametrize("mode", [binary, structured])
+@cases(
+    *sorted(MUTATING_TYPES),
+    *(ENCODED_COMMAND, ENCODED_COMMAND.replace("%", "%25"), f" {COMMAND}", f'"{COMMAND}"'),
+    *("io.knative.lambda.invoke.sync", "dev.knative.sources.ping"),
+)
+async def test_dead_letter_of_a_tenant_is_never_replayed_as_a_command(type, mode):
+    assert await count_replays(mode(type=type, **OF_ACME)) == (0, 0)
+
+
+@cases(
+    another_spelling_of_type=(structured(Type=COMMAND, **OF_ACME), 0, 0),
+    another_spelling_of_tenant=(structured(type=COMMAND, ThirdPartyId="acme"), 0, 0),
+    nested_event=(structured(datacontenttype=STRUCTURED, data={"type": COMMAND}, **OF_ACME), 0, 0),
+    invocation_by_subject=(binary(b"{}", type=INVOKE, subject="shop/orders", **OF_ACME), 0, 0),
+    invocation_by_data=(structured(type=INVOKE, source="x", data=OTHER_FUNCTION, **OF_ACME), 0, 0),
+    own_invocation=(binary(b"{}", type=INVOKE, subject="acme/orders", **OF_ACME), 1, 1),
+    own_structured_invocation=(structured(type=INVOKE, subject="acme/orders", data={}, **OF_ACME), 1, 1),
+    own_start=(binary(type=START_EVENT, subject="orders", **OF_ACME), 1, 1),
+    start_in_another_tenant=(binary(type=START_EVENT, source="network.notifi.shop", **OF_ACME), 0, 1),
+    custom_event=(binary(**OF_ACME), 1, 1),
+    response=(binary(type="io.knative.lambda.response.success", holdsevents="true", **OF_ACME), 1, 1),
+    command_of_a_trusted_sender=(binary(type=COMMAND, knativeerrorcode="503"), 1, 1),
+)
+async def test_replay_stays_within_what_the_tenant_may_publish(letter, scheduled, manual):
+    assert await count_replays(letter) == (scheduled, manual)
 
 
 async def test_folder_counts_exhausted_replays_as_poison(tmp_path):
