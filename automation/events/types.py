@@ -105,10 +105,11 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     """Return the version in the event's `dataschema`. An unknown version is recorded in `fields`.
 
     The `dataschema` of a build.start must name a version. Other types may use the sender's own schema, which
-    is checked only if it ends in `/schemas/{type}/{version}` with a platform type.
+    is checked only if it ends in `/schemas/{type}/{version}` with a platform type. A start event keeps the
+    `dataschema` of the event that it delivers, so it is not checked.
     """
     kind = TYPES[event_type]
-    if dataschema is None:
+    if dataschema is None or event_type == LEGACY + "parser.start":
         return kind.versions[0]
     prefix, _, version = str(dataschema).rstrip("/").rpartition("/")
     described = prefix.rpartition(_SCHEMA_PATH)[2] if _SCHEMA_PATH in prefix else ""

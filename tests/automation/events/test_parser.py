@@ -168,6 +168,11 @@ def test_validates_data_against_its_version(kind, data, schema, told):
     assert all(text in message for text, message in zip(told, messages, strict=True)), messages
 
 
+def test_start_event_may_carry_the_schema_of_a_lifecycle_event():
+    schema = "io.knative.lambda:/schemas/io.knative.lambda.lifecycle.function.ready/v1.0"
+    assert read(LEGACY + "parser.start", IDS, dataschema=schema).function == ACME
+
+
 def test_error_list_is_deduplicated_and_bounded():
     error, secret = (
         validation_error([f"problem {number}" for number in range(MAX_PROBLEMS + 1)] * 2),
