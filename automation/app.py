@@ -176,7 +176,13 @@ class Automation:
             else None
         )
         self._secrets = (
-            FunctionSecrets(deps.secret_storage, deps.objects, deps.quotas, system)
+            FunctionSecrets(
+                deps.secret_storage,
+                deps.objects,
+                deps.quotas,
+                deps.secret_owners.require_for_function,
+                system,
+            )
             if deps.secret_storage
             else None
         )
@@ -330,6 +336,12 @@ class Automation:
         """Return a function's recorded state, which is absent if it is unknown. Raises PlatformError."""
         return self.deps.state(function)
 
+    async def resolve(self, function: FunctionId) -> FunctionId:
+        """Return the ID with the name of the function's objects. Raises PlatformError."""
+        if resolved := self.deps.names.find_cached(function):
+            return resolved
+        return await self._readers.run(lambda: self.deps.names.resolve(function), requester(function.owner))
+
     @property
     def stats(self) -> Stats:
         """Current statistics of the event queues."""
@@ -453,7 +465,7 @@ class Automation:
         if self.deps.settings.environment == "local":
             return True
         if peer.service_account:
-            return peer.service_account == function.name
+            return peer.service_account == (await self.resolve(function)).name
         return bool(
             await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(function, peer.address), peer.address)
         )
@@ -484,7 +496,7 @@ class Automation:
         try:
             await self.foreign_events.route_response(invocation, response)
         except PlatformError as error:
-            name = invocation.function.name
+            name = (await self.resolve(invocation.function)).name
             reason = f"the events that the function returned were not delivered: {error.message}"
             await self._record_failed_invocation(
                 invocation, withheld_error(invocation, name, reason, self.deps.system.now())

@@ -57,7 +57,7 @@ from automation.calls.statistics import InvocationCounter, StatisticsSource
 from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
-from automation.function_stacks import records
+from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import ImageScanned, TrialEnded
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
@@ -114,7 +114,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
 
     scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
-    stacks = engine_factory.create(settings)
+    stacks, objects = engine_factory.create(settings), S3Objects(settings)
     loki = settings.functions.loki_uri
     return Dependencies(
         settings=settings,
@@ -122,7 +122,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         wrappers=preparation.read_wrappers(settings.runtimes_folder),
         stacks=stacks,
         store=S3Store(settings),
-        objects=S3Objects(settings),
+        objects=objects,
         images=registries.create(settings),
         builds=KubernetesBuilds(settings),
         build_logs=KubernetesBuildLogs(settings),
@@ -141,7 +141,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
         call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
         calls=_create_statistics_source(settings),
-        collected_logs=Loki(settings, lambda function: records.read(stacks, function).state)
+        collected_logs=Loki(settings, lambda function: FunctionNames(stacks, objects).read(function).state)
         if loki
         else None,
         token_storage=KubernetesTokenStorage(settings),

@@ -26,8 +26,8 @@ from automation.compat.replicas import ReplicaLister
 from automation.durable.journal import OpenRuns
 from automation.events.model import FunctionId
 from automation.function_secrets import SecretStorage
-from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
+from automation.function_stacks.names import FunctionNames
 from automation.functions.state import FunctionState
 from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
@@ -55,6 +55,7 @@ from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
 from automation.secret_changes import SecretChangeStore
+from automation.secret_owners import SecretOwners
 from automation.settings import AutomationSettings
 from automation.stage_expiries import Expiries
 from automation.stored_tokens import TokenStorage
@@ -141,6 +142,8 @@ class Dependencies:
         self.built_images = BuiltImages(objects)
         self.own_images = OwnImages(objects, settings)
         self.function_list = FunctionList(self.stacks, clock, system)
+        self.names = FunctionNames(self.stacks, objects)
+        self.secret_owners = SecretOwners(objects, self.function_list)
         self.plans = PendingPlanIndex(objects, self.stacks, clock, system)
         self.secret_changes = SecretChangeStore(objects)
         self.gates = ApprovalGates(settings.gates, self.plans)
@@ -189,7 +192,7 @@ class Dependencies:
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return a function's recorded state, which is absent if it is unknown. Raises PlatformError."""
-        return records.read(self.stacks, function).state
+        return self.names.read(function).state
 
     def task_cursor(self, task: str) -> TaskCursor:
         """Create the cursor with which replicas share a task's position and ownership."""

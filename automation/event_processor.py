@@ -82,6 +82,7 @@ from automation.ports import (
     ObjectLocation,
     ResourceGone,
     SourceStore,
+    StackMoved,
 )
 from automation.quotas.enforcement import Usage
 from automation.settings import AutomationSettings
@@ -117,6 +118,8 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         with deps.tracer.span("read stack"):
             record = _read_record(event, deps)
         before = _current_state(record, now)
+        if before.function.is_renamed:
+            event = _admit_renamed(replace(event, function=before.function), record, deps)
         is_new, pending_approval = not before.has_handled(meta), before.parked
         request = EventInput(event=event, superseded=superseded)
         if is_new:
@@ -136,6 +139,9 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
         usage = cleanup.enter_context(_reserve_quota(before, decision.state, event, deps))
+        is_first_write = not (record.is_known or meta.dry_run) and decision.state != before
+        if is_first_write and not deps.names.claim(before.function):
+            raise StackMoved(f"the name {before.function.name} was claimed concurrently by another function")
 
         # Create a plan for a dry run or an approval gate.
         skips_gates = isinstance(event, ServiceDelete | FunctionRestart) and event.skips_gates
@@ -187,7 +193,7 @@ def process_observation(
 def _apply_observation(
     function: FunctionId, observation: Observation, deps: Dependencies, version: str
 ) -> bool:
-    record, now = records.read(deps.stacks, function), deps.clock()
+    record, now = deps.names.read(function), deps.clock()
     if version and record.version != version:
         return False
     before = _current_state(record, now)
@@ -204,7 +210,7 @@ def _apply_observation(
     elif (
         commands
         and isinstance(observation, RolloutObserved)
-        and deps.rollouts.is_stale(function, observation)
+        and deps.rollouts.is_stale(before.function, observation)
     ):
         return False
     state = approval_policy.update_pending_approval(before, approval_policy.with_approval(state, ""), now)
@@ -270,14 +276,23 @@ def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
     Before a new revision is rolled out, the status of the running revision is recorded, because a later
     rollback needs it.
     """
-    record = records.read(deps.stacks, event.function)
+    record = deps.names.read(event.function)
     rolls_out = isinstance(event, BuildComplete | FunctionDeploy | FunctionRestart)
     rolls_out = rolls_out or deps.settings.pushes_images
     if rolls_out and not event.meta.dry_run and rollouts.needs_observation(record.state):
-        observed_at, observation = deps.clock(), deps.rollouts.observe_function(event.function)
+        observed_at, observation = deps.clock(), deps.rollouts.observe_function(record.state.function)
         if observation and process_observation(event.function, replace(observation, at=observed_at), deps):
-            return records.read(deps.stacks, event.function)
+            return deps.names.read(event.function)
     return record
+
+
+def _admit_renamed(event: FunctionEvent, record: Record, deps: Dependencies) -> FunctionEvent:
+    """Repeat the admission, which has accepted image tags of both possible names. Raises PlatformError."""
+    if not record.is_known:
+        replicas.require_fallback_name_support(deps.services)
+    if isinstance(event, FunctionDeploy):
+        admission.admit(event, deps.settings)
+    return admission.validate_build_image(event, deps.settings) if isinstance(event, BuildComplete) else event
 
 
 def _enrich_request(
@@ -295,6 +310,9 @@ def _enrich_request(
         event = _with_pod_events(event, deps.builds)
     if isinstance(event, FunctionDeploy) and not meta.dry_run:
         replicas.require_spec_support(event, deps.services)
+    if isinstance(event, FunctionDeploy) and (variables := admission.list_secret_variables(event)):
+        secrets = (variable.secret for variable in variables)
+        deps.secret_owners.require_for_tenant(event.function.third_party_id, secrets, dry_run=meta.dry_run)
     if isinstance(event, FunctionRollback):
         event = _rebuild_if_image_missing(event, state, deps.images)
     if deps.gates.rules_for(state.function):
@@ -496,6 +514,7 @@ def _execute_commands(commands: Sequence[Command], change: _Change, deps: Depend
             if isinstance(command, ApplyStack):
                 _update_stack(command, change, deps)
             elif isinstance(command, RemoveStack):
+                deps.names.claim(change.state.function)  # An earlier release has not claimed it.
                 deps.stacks.remove(change.record.stack, expect=change.record.version)
             elif isinstance(command, StoreContext):
                 assert change.context, "a build context must be prepared before it is stored"

@@ -3,9 +3,11 @@
 The control plane may not list Secrets. It counts a tenant's Secrets with an index of empty objects.
 """
 
+import contextlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, Protocol, TypeVar
 
+from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
@@ -45,6 +47,13 @@ class SecretStorage(Protocol):
         """Release connections."""
 
 
+class OwnerCheck(Protocol):
+    """See `SecretOwners.require_for_function`."""
+
+    def __call__(self, function: FunctionId, *, dry_run: bool) -> None:
+        """Raise InvalidEvent if a function's Secret belongs to another function."""
+
+
 def shared_owner(tenant: str) -> FunctionId:
     """Return the ID that this module accepts in place of a function for a tenant's shared Secret."""
     return FunctionId(tenant, _SHARED)
@@ -69,17 +78,22 @@ class FunctionSecrets:
     """Async access to the Secrets of functions. Methods raise PlatformError."""
 
     def __init__(
-        self, storage: SecretStorage, objects: ObjectStore, quotas: TenantQuotas, system: System = REAL
+        self,
+        storage: SecretStorage,
+        objects: ObjectStore,
+        quotas: TenantQuotas,
+        require_owner: OwnerCheck,
+        system: System = REAL,
     ) -> None:
         self._storage = storage
         self._objects = objects
         self._quotas = quotas
+        self._require_owner = require_owner
         self._threads = BoundedExecutor(2, 16, "secret requests are in progress", system)
 
     async def inspect(self, function: FunctionId, describe: Callable[[Data], _T]) -> _T:
         """Return what `describe` finds in a function's Secret, such as its keys."""
-        name = secret_name_of(function)
-        return await self._threads.run(lambda: describe(self._storage.read(name)), requester(function.owner))
+        return await self._threads.run(lambda: describe(self._read(function)), requester(function.owner))
 
     async def update(
         self, function: FunctionId, edit: Callable[[Data], Data], *, dry_run: bool = False
@@ -103,15 +117,23 @@ class FunctionSecrets:
     def _delete_all(self, tenant_id: str, owners: Iterable[FunctionId]) -> None:
         for owner in dict.fromkeys([*owners, *list_indexed(self._objects, tenant_id)]):
             if owner.third_party_id == tenant_id:
-                self._storage.delete(secret_name_of(owner))  # First, so that a retry still finds it.
-                self._prune_index(owner)
+                with contextlib.suppress(InvalidEvent):  # The Secret is another function's.
+                    self._require_owner(owner, dry_run=True)
+                    self._storage.delete(secret_name_of(owner))  # First, so that a retry still finds it.
+                    self._prune_index(owner)
+
+    def _read(self, function: FunctionId) -> Data:
+        self._require_owner(function, dry_run=True)
+        return self._storage.read(secret_name_of(function))
 
     def _update(self, function: FunctionId, edit: Callable[[Data], Data], dry_run: bool) -> None:
-        data = self._storage.read(secret_name_of(function))
+        data = self._read(function)
         before, after = (_ONE_SECRET if content else {} for content in (data, edit(data)))
         with self._quotas.reserve(
             function, before, after, lambda: self._read_usage(function.owner), dry_run=dry_run
         ):
+            if after and not dry_run:
+                self._require_owner(function, dry_run=False)
             self._storage.update(secret_name_of(function), edit, dry_run=dry_run)
             if not dry_run and (after or not self._prune_index(function)):
                 self._add_to_index(function)

@@ -114,7 +114,7 @@ class LiveStatus:
         if not record.is_known:
             return None
         state = approval_policy.with_expiry(record.state, now)
-        name = function.name
+        name = state.function.name
         description = {**describe(state), "url": self._settings.url_of(name) if state.deployment else None}
         if address := public_access.public_url(state, self._settings):
             description["public_url"] = address
@@ -135,7 +135,7 @@ class LiveStatus:
 
     async def status(self, description: Json) -> Status:
         """Return a function's current status from its description."""
-        function = FunctionId(description["third_party_id"], description["parser_id"])
+        function = FunctionId.from_json(description)
         (failures, failed, error), awaiting_callback = await asyncio.gather(
             self._read_failures(function), _or_default(self._durable.awaiting_callback(function), {})
         )
@@ -163,9 +163,7 @@ class LiveStatus:
         failures, awaiting_callback = await asyncio.gather(
             _or_default(self._runs.failures(), {}), _or_default(self._durable.awaiting_callback(), {})
         )
-        summaries = {
-            FunctionId(summary["third_party_id"], summary["parser_id"]): summary for summary in page.functions
-        }
+        summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
         rows = {
             name: {**summary, **_failure_counts(failures.get(name), ())}
             for name, summary in summaries.items()
@@ -266,7 +264,7 @@ class LiveStatus:
         failures_error: str = "",
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
-        function = FunctionId(description["third_party_id"], description["parser_id"])
+        function = FunctionId.from_json(description)
         observed = Observed(
             now=self._system.now(),
             failed=[run.as_json() for run in failed],
@@ -295,7 +293,7 @@ class LiveStatus:
         """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""
         if description["phase"] != Phase.READY:
             return ""
-        function = FunctionId(description["third_party_id"], description["parser_id"])
+        function = FunctionId.from_json(description)
         has_subscriptions = bool(description["revisions"][0]["configuration"].get("on"))
         problem = self._triggers.check_delivery(function, takes_others=has_subscriptions)
         return problem.why if problem else ""

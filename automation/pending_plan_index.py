@@ -112,6 +112,9 @@ class PendingPlanIndex:
         stacks = [entry.function.stack for entry in entries[: function_list.MAX_READ]]
         plans, examined = list[dict[str, Any]](), 0
         for state in function_list.read_states(self._engine, stacks, query.limit, self._system):
+            function = entries[examined].function
+            if function.may_be_renamed and not (state and state.function == function):
+                state = function_list.read_state(self._engine, function.renamed().stack)
             if plan := self._list_item(entries[examined], state, now):
                 plans.append(plan)
             examined += 1

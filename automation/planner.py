@@ -182,7 +182,8 @@ class Planner:
         def message(state: FunctionState) -> str:
             return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
 
-        states = records.rewrite(self.stacks, self.settings, function.stack, transform, message, self.system)
+        stack = records.find_stack(self.stacks, function)
+        states = records.rewrite(self.stacks, self.settings, stack, transform, message, self.system)
         if states is None:
             return None
         self.gates.after(*states, None)

@@ -1,10 +1,13 @@
 """Pure functions that derive the names of all objects.
 
-Every ID maps to a name within the length limit, and no two functions share one. A function's name contains
-its IDs if they fit. If two pairs of IDs could produce the same string, the name ends with eight hex digits of
-the SHA-256 of the original IDs. That is the case if IDs were sanitised or truncated, if the tenant ID
-contains a hyphen, or if the string looks as if it had a hash. If two functions still collide, the stack's
-record names its owner, and the other function is rejected.
+Every ID maps to a name within the length limit. A function's name contains its IDs if they fit. If two pairs
+of IDs could produce the same string, the name ends with eight hex digits of the SHA-256 of the original IDs.
+That is the case if IDs were sanitised or truncated, if the tenant ID contains a hyphen, or if the string
+looks as if it had a hash.
+
+Eight digits are few enough to search for a collision, so such a name belongs to its first user. Another
+function gets its `fallback_name` (`automation/function_stacks/names.py`), and a Secret is denied to a second
+user (`automation/secret_owners.py`).
 """
 
 import base64
@@ -27,6 +30,9 @@ MAX_FUNCTION_NAME: Final = 50
 MAX_CERTIFICATE_HOST: Final = 63
 """Maximum length of a host for which Knative requests a certificate. The host is its common name."""
 _HOST_HASH_DIGITS: Final = 12
+_FALLBACK_HASH_DIGITS: Final = 16
+_HASH_SEPARATOR: Final = "--"
+"""Precedes a long hash. `sanitize` never returns it, so no ID can imitate such a name."""
 
 SHARED: Final = "shared"
 """Source location mode: code is read from the shared location, `source_prefix`."""
@@ -47,6 +53,8 @@ _IMAGE: Final = re.compile(
 _MAX_IMAGE_LENGTH: Final = 512
 _CONTEXT_FILE: Final = "context.tar.gz"
 _HASH_DIGITS: Final = 8
+_JOB_HASH_DIGITS: Final = 16
+"""Length of the hash in a build Job's name. Senders choose event IDs, so they could match a shorter one."""
 _TENANT_HASH_DIGITS: Final = 24
 _MAX_TENANT_PART_LENGTH: Final = 16
 _MAX_PARSER_PART_LENGTH: Final = 15
@@ -54,6 +62,8 @@ _DEPLOYMENT: Final = "-deployment"
 _MAX_GENERATE_NAME_PREFIX: Final = 58
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _LOOKS_HASHED: Final = re.compile(rf"-[0-9a-f]{{{_HASH_DIGITS}}}$")
+_RESERVED_SUFFIX: Final = re.compile(r"-(\d{5}(-private|-deployment)?|dlx)$")
+_HASHED_SECRET_PREFIX: Final = re.compile(rf"\.[0-9a-f]{{{_HASH_DIGITS}}}-$")
 _INVALID_CHARACTERS: Final = re.compile(r"[^a-z0-9]+")
 
 EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
@@ -61,6 +71,8 @@ EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
 
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
+NAME_CLAIMS: Final = "names/"
+"""Prefix of the objects that record the owners of names, in the bucket of functions' stacks."""
 SECRET_INDEX: Final = "secret-index/"  # noqa: S105 - a folder
 """Prefix of the empty objects that count tenants' Secrets, in the bucket of functions' stacks."""
 SECRET_CHANGES: Final = "secret-changes/"  # noqa: S105 - a folder
@@ -86,12 +98,17 @@ def is_image(reference: str) -> bool:
     return len(reference) <= _MAX_IMAGE_LENGTH and _IMAGE.fullmatch(reference) is not None
 
 
-def digest(*parts: str) -> str:
-    """Return eight hex digits of a hash over several strings, including their boundaries."""
+def digest(*parts: str, digits: int = _HASH_DIGITS) -> str:
+    """Return hex digits of a hash over several strings, including their boundaries."""
     framed = b"".join(
         len(raw).to_bytes(8) + raw for raw in (part.encode("utf-8", "surrogatepass") for part in parts)
     )
-    return hashlib.sha256(framed).hexdigest()[:_HASH_DIGITS]
+    return hashlib.sha256(framed).hexdigest()[:digits]
+
+
+def _base32_hash(text: str, digits: int) -> str:
+    hashed = hashlib.sha256(text.encode("utf-8", "surrogatepass")).digest()
+    return base64.b32encode(hashed).decode().lower()[:digits]
 
 
 def sanitize(text: str, limit: int) -> str:
@@ -116,22 +133,54 @@ def _function_part(third_party_id: str, parser_id: str, limit: int) -> str:
 
 
 def function_name(third_party_id: str, parser_id: str) -> str:
-    """Return the name of a function's Kubernetes objects, a DNS-1123 label of at most 50 characters."""
-    prefix = "lambda-"
-    return prefix + _function_part(third_party_id, parser_id, MAX_FUNCTION_NAME - len(prefix))
+    """Return the default name of a function's objects, a DNS-1123 label of at most 50 characters."""
+    return FUNCTION + _function_part(third_party_id, parser_id, MAX_FUNCTION_NAME - len(FUNCTION))
+
+
+def fallback_name(third_party_id: str, parser_id: str) -> str:
+    """Return the name of a function that cannot have its default name. Its hash has 80 bits."""
+    suffix = _HASH_SEPARATOR + _base32_hash(f"{third_party_id}/{parser_id}", _FALLBACK_HASH_DIGITS)
+    ids = f"{sanitize(third_party_id, _MAX_TENANT_PART_LENGTH)}-{sanitize(parser_id, MAX_LABEL)}"
+    return FUNCTION + sanitize(ids, MAX_FUNCTION_NAME - len(FUNCTION + suffix)) + suffix
+
+
+def is_fallback_name(name: str) -> bool:
+    """Return whether the name of a function is a `fallback_name`."""
+    return _HASH_SEPARATOR in name
+
+
+def is_function_name(name: str) -> bool:
+    """Return whether a string has the form of a function's default name or fallback name."""
+    label = name.replace(_HASH_SEPARATOR, "-", 1)
+    return name.startswith(FUNCTION) and label == sanitize(label, MAX_FUNCTION_NAME)
+
+
+def has_short_hash(name: str) -> bool:
+    """Return whether other IDs can result in this name of a function or Secret, or this Secret prefix."""
+    return bool(_LOOKS_HASHED.search(name) or _HASHED_SECRET_PREFIX.search(name))
+
+
+def reserved_for(name: str) -> str:
+    """Return the function name from which Knative would derive this name, or an empty string.
+
+    A revision is `{name}-00001`, and adds `-private` and `-deployment` to that. A Trigger has the Deployments
+    `{name}-dispatcher` and `{name}-dlx-dispatcher`. A tag precedes the name, so it is never a function's.
+    """
+    suffix = _RESERVED_SUFFIX.search(name)
+    return name[: suffix.start()] if suffix else ""
 
 
 def public_host(function: str, domain: str, *, shorten: bool = False) -> str:
     """Return the public host of the function with this name.
 
     `shorten` applies to a host above MAX_CERTIFICATE_HOST, if the domain leaves room for a hash. The hash has
-    60 bits and follows two hyphens, which no function name contains. So a tenant cannot pick a name that
-    results in the host of another function.
+    60 bits and follows two hyphens, which a function name has only before a longer hash. So a tenant cannot
+    pick a name that results in the host of another function.
     """
     label, max_length = function.removeprefix(FUNCTION), MAX_CERTIFICATE_HOST - len(f".{domain}")
     if not shorten or len(label) <= max_length or max_length < _HOST_HASH_DIGITS:
         return f"{label}.{domain}"
-    hashed = base64.b32encode(hashlib.sha256(label.encode()).digest()).decode().lower()[:_HOST_HASH_DIGITS]
+    hashed = _base32_hash(label, _HOST_HASH_DIGITS)
     prefix = label[: max(0, max_length - len(f"--{hashed}"))].rstrip("-")
     # Hyphens at the third and fourth position are reserved for internationalized names (RFC 5890, 2.3.1).
     return f"{prefix}--{hashed}.{domain}" if len(prefix) > len("xn") else f"{hashed}.{domain}"
@@ -151,7 +200,7 @@ def revision_pods(revision: str) -> str:
 
 
 def stack_name(third_party_id: str, parser_id: str) -> str:
-    """Return the name of a function's stack. It differs from the function's name only in its prefix."""
+    """Return the default name of a function's stack, which differs from its own only in the prefix."""
     return stack_of(function_name(third_party_id, parser_id))
 
 
@@ -169,7 +218,7 @@ def stack_prefix(third_party_id: str) -> str:
 
 
 def secret_prefix(third_party_id: str) -> str:
-    """Return the name prefix of a tenant's Secrets. No other tenant's Secrets have it.
+    """Return the name prefix of a tenant's Secrets.
 
     It is `function-{tenant}-`. Characters other than lower-case letters and digits are removed from the ID,
     and a dot and a hash are then appended. With hyphens, `a` could read the Secrets of `a-b`. A stage has a
@@ -203,7 +252,8 @@ def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
         sanitize(third_party_id, _MAX_TENANT_PART_LENGTH),
         sanitize(parser_id, _MAX_PARSER_PART_LENGTH),
     )
-    return f"kaniko-build-{tenant}-{parser}-{digest(third_party_id, parser_id, *build)}"
+    hashed = digest(third_party_id, parser_id, *build, digits=_JOB_HASH_DIGITS)
+    return f"kaniko-build-{tenant}-{parser}-{hashed}"
 
 
 def image_repository(registry: str, repository: str) -> str:
@@ -220,28 +270,28 @@ def image_uri(
     registry: str,
     repository: str,
     third_party_id: str,
-    parser_id: str,
+    function: str,
     content_hash: str,
     *,
     isolated: bool = False,
 ) -> str:
-    """Return the image reference of a build, tagged with the function and the hash of its content.
+    """Return the image reference of a build, tagged with the function's name and the hash of its content.
 
     `isolated` adds the tenant's hash. Without it, a rebuild of `acme/x-y` can get a tag of `acme-x/y`.
     """
-    function = function_name(third_party_id, parser_id).removeprefix("lambda-")
     tenant = f"_{tenant_hash(third_party_id)}" if isolated else ""
-    return f"{image_repository(registry, repository)}:{function}{tenant}-{content_hash[:_HASH_DIGITS]}"
+    tag = f"{function.removeprefix(FUNCTION)}{tenant}-{content_hash[:_HASH_DIGITS]}"
+    return f"{image_repository(registry, repository)}:{tag}"
 
 
-def is_own_image(name: str, third_party_id: str, parser_id: str) -> bool:
-    """Return whether an image tag belongs to this function's builds.
+def is_own_image(tag: str, function: str) -> bool:
+    """Return whether an image tag belongs to the builds of the function with this name.
 
     A digest does not identify the function. The content hash may be followed by the hash of the event that
     rebuilt the image.
     """
-    function = function_name(third_party_id, parser_id).removeprefix(FUNCTION)
-    return re.fullmatch(f"{re.escape(function)}(-[0-9a-f]{{{_HASH_DIGITS}}}){{1,2}}", name) is not None
+    prefix = re.escape(function.removeprefix(FUNCTION))
+    return re.fullmatch(f"{prefix}(-[0-9a-f]{{{_HASH_DIGITS}}}){{1,2}}", tag) is not None
 
 
 def context_key(third_party_id: str, parser_id: str, content_hash: str) -> str:

@@ -11,6 +11,7 @@ The state bucket:
 - `durable/{journals,due,replicas,open,asking}/…`: durable runs: their journals, when they resume, which
   replica owns them, which are unfinished, and which wait for input. The control plane deletes them
   `retentionDays` after they end.
+- `names/{kind}/{name}`: the owner of a name that several IDs can result in. Never deleted.
 - `secret-index/{tenant}/{parser}`: an empty object for each Secret that the control plane has written.
   Deleted with the Secret.
 - `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.

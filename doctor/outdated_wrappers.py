@@ -9,6 +9,7 @@ from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.function_stacks.function_list import read_states
 from automation.functions import public_access
 from automation.settings import AutomationSettings
+from components import naming
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -31,9 +32,8 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         return
     namespace = declared["metadata"]["namespace"]
     mappings = list_domain_mappings(cluster, namespace)
-    stacks = sorted(
-        {FunctionId.from_labels(mapping).stack for mapping in mappings if _belongs_to_function(mapping)}
-    )
+    functions = (FunctionId.from_labels(mapping) for mapping in mappings if _belongs_to_function(mapping))
+    stacks = sorted({naming.stack_of(name) for function in functions for name in function.possible_names})
     if not stacks:
         return
     secrets = [manifest for manifest in manifests if manifest["kind"] == "Secret"]

@@ -1,5 +1,6 @@
 """Client of the dead-letter service, for the REST API, the console and retries of runs."""
 
+import contextlib
 import datetime
 import json
 import logging
@@ -109,7 +110,7 @@ class DeadLetterGateway:
             return response
         document = json.loads(response.body)
         for letter in (document, *document.get("letters", ())):
-            self._name_receiver(letter)
+            await self._name_receiver(letter)
         visible = await DataAccess.for_request(self._automation, request).dead_letters(
             self._add_exit_reason(document)
         )
@@ -160,12 +161,12 @@ class DeadLetterGateway:
             )
         return self._client
 
-    def _name_receiver(self, letter: dict[str, Any]) -> None:
+    async def _name_receiver(self, letter: dict[str, Any]) -> None:
         """Replace the address through which the control plane relays a delivery with the function's own."""
         if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
-            letter["error_destination"] = self._automation.deps.settings.url_of(
-                FunctionId(*relayed.groups()).name
-            )
+            with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
+                function = await self._automation.resolve(FunctionId(*relayed.groups()))
+                letter["error_destination"] = self._automation.deps.settings.url_of(function.name)
 
     def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:
         """Return a dead letter, with the reason if its function exited during the last delivery.

@@ -875,6 +875,7 @@ paths:
                 properties:
                   concurrency: {type: integer, description: The maximum number of concurrent deliveries.}
                   durable: {type: boolean, description: Whether the events go to /start-events.}
+                  renamed_to: {type: string, description: The name of the Knative Service. Absent if it has the default name.}
         '404': *not_found
     post:
       operationId: deliver
@@ -1609,6 +1610,9 @@ components:
         exposure:
           anyOf: [{type: object}, {type: 'null'}]
           description: Vulnerabilities in the deployed image that would block its rollout today.
+        renamed_to: &renamed_to
+          type: string
+          description: The name of the function's Kubernetes objects. Absent unless the default name was taken or reserved.
         deceivable: &deceivable
           type: boolean
           description: Whether a direct request can forge the history of the function's durable runs. The next build fixes this.
@@ -1833,6 +1837,7 @@ components:
                 - {type: 'null'}
                 description: The plan that is pending approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+              renamed_to: *renamed_to
               deceivable: *deceivable
               secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
               max_instances: {type: integer, minimum: 1, description: The maximum number of replicas. Absent for a deleted function.}

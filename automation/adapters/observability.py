@@ -309,6 +309,7 @@ def pod_name_pattern(function: FunctionId, recorded: Callable[[FunctionId], Func
     With a long function name, the pod name is a prefix that other functions may share, followed by a hash for
     each revision. In that case the expression lists the revisions around the last recorded one.
     """
+    function = function.with_name(recorded(function).function.name) if function.may_be_renamed else function
     first_pod_prefix = naming.revision_pods(f"{function.name}-00001")
     if first_pod_prefix.startswith(f"{function.name}-00001"):
         return first_pod_prefix.replace(f"{function.name}-00001", f"{function.name}-[0-9]{{5}}") + ".+"

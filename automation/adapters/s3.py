@@ -24,7 +24,14 @@ from automation.settings import AutomationSettings
 from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
-from components.naming import AUDIT_EVENTS, DURABLE_RUNS, SECRET_CHANGES, SECRET_INDEX, TEMPORARY_STAGES
+from components.naming import (
+    AUDIT_EVENTS,
+    DURABLE_RUNS,
+    NAME_CLAIMS,
+    SECRET_CHANGES,
+    SECRET_INDEX,
+    TEMPORARY_STAGES,
+)
 from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_contention
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
@@ -357,7 +364,7 @@ class S3Objects:
     def _locate(self, key: str) -> tuple[str, str]:
         """Return the bucket and the full key for a key."""
         is_durable = key.startswith(
-            (AUDIT_EVENTS, DURABLE_RUNS, SECRET_CHANGES, SECRET_INDEX, TEMPORARY_STAGES)
+            (AUDIT_EVENTS, DURABLE_RUNS, NAME_CLAIMS, SECRET_CHANGES, SECRET_INDEX, TEMPORARY_STAGES)
         )
         bucket, folder = self._durable_location if is_durable else self._temporary_location
         return bucket, folder + key

@@ -13,6 +13,7 @@ from automation.builds.revision_code import RevisionCodeStore
 from automation.calls.invoker import require_known
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.function_stacks import records
 from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.drift import GONE, DriftedResource, drifted_resources
@@ -96,7 +97,7 @@ class DriftChecker:
 
     def check(self, function: FunctionId) -> None:
         """Check one function now, and repair it if the policy allows. Raises PlatformError."""
-        self._check_stack(function.stack)
+        self._check_stack(records.find_stack(self._stacks, function))
 
     def _try_check_stack(self, stack: str) -> bool:
         with Isolated("failed to detect or repair drift", kl_stack=stack):

@@ -92,6 +92,8 @@ class HealthMonitor:
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
         ranked = sorted(self._runs.failures(within=FAILURE_WINDOW).items(), key=lambda item: -item[1].count)
+        named = {function: function for function in self._summaries}  # A run's record lacks the name.
+        ranked = [(named.get(function, function), failures) for function, failures in ranked]
         counts = {function: failures.count for function, failures in ranked}
         for function, failures in takewhile(lambda _: not should_stop(), ranked[:_MAX_INSPECTED_FUNCTIONS]):
             with Isolated("failed to read failed invocations", kl_function=str(function)):
@@ -114,7 +116,7 @@ class HealthMonitor:
             return 0
         deployed = list(self._services.list_functions())
         self._summaries = {
-            FunctionId(entry["third_party_id"], entry["parser_id"]): _FunctionSummary.from_json(entry)
+            FunctionId.from_json(entry): _FunctionSummary.from_json(entry)
             for entry in self._function_list.summaries()
         }
         self.broken = frozenset(

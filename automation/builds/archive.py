@@ -395,7 +395,7 @@ class OwnImages:
         images = [build.image, f"{settings.image_repository}@{build.digest}"] if build else []
         for deployment in state.deployments:
             if deployment.content_hash:  # a deployment has only the digest
-                parts = function.third_party_id, function.parser_id, deployment.content_hash
+                parts = function.third_party_id, function.name, deployment.content_hash
                 tagged = naming.image_uri(
                     settings.registry, settings.repository, *parts, isolated=settings.tenants.isolation
                 )

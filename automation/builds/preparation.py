@@ -513,8 +513,9 @@ def _describe_build(
 ) -> PreparedBuild:
     digest = context.content_hash
     ids = event.function.third_party_id, event.function.parser_id
+    tag_parts = event.function.third_party_id, event.function.name, digest
     image = naming.image_uri(
-        settings.registry, settings.repository, *ids, digest, isolated=settings.tenants.isolation
+        settings.registry, settings.repository, *tag_parts, isolated=settings.tenants.isolation
     )
     return PreparedBuild(
         event=event,

@@ -32,15 +32,13 @@ def plain_source(function: FunctionId) -> str:
 @functools.lru_cache(maxsize=_MAX_CACHED_SENDERS)
 def source_aliases(function: FunctionId) -> tuple[str, ...]:
     """Return the other names of a function's default source."""
-    production = [default_source(FunctionId(function.owner, function.parser_id))] if function.stage else []
-    return plain_source(function), *production
+    production = FunctionId(function.owner, function.parser_id).possible_names if function.stage else ()
+    return plain_source(function), *(PREFIX + name for name in production)
 
 
 def may_name_function(source: str) -> bool:
     """Return whether a source has the form of a default source."""
-    name = source.removeprefix(PREFIX)
-    is_name = name.startswith(naming.FUNCTION) and name == naming.sanitize(name, naming.MAX_FUNCTION_NAME)
-    return is_name and name != source
+    return source.startswith(PREFIX) and naming.is_function_name(source.removeprefix(PREFIX))
 
 
 class EventSenders:

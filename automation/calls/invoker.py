@@ -7,6 +7,7 @@ import json
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
@@ -361,6 +362,8 @@ class Invoker:
     def _dispatch(self, invocation: Invocation) -> Reply:
         state = self._find_state(invocation.function)
         require_deployment(state)
+        if state.function.is_renamed:
+            invocation = replace(invocation, function=state.function)
         if invocation.waits and state.rollout and state.rollout.has_failed:
             summary = f"{invocation.function} is not healthy"
             raise FunctionBroken(f"{summary}: {state.rollout.failure}", public=summary)

@@ -46,11 +46,12 @@ class Feature:
         try:
             return Version(replica.version) >= self.since
         except InvalidVersion:
-            return self.marker_port in replica.port_names
+            return bool(self.marker_port) and self.marker_port in replica.port_names
 
 
 _SINCE_DURABLE_PORT: Final = Feature(Version("0.2.0"), DURABLE_PORT_NAME)
 _SINCE_BROKER_PORT: Final = Feature(Version("0.2.0"), BROKER_PORT_NAME)
+_FALLBACK_NAMES: Final = Feature(Version("0.3.0"))
 _SPEC_FIELDS: Final = {
     **dict.fromkeys(("on", "answers", "durable", "jobs"), _SINCE_DURABLE_PORT),
     **dict.fromkeys(("connections", "http", "public", "calls", "try"), _SINCE_BROKER_PORT),
@@ -66,6 +67,11 @@ def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
 def require_web_application_support(cluster: ReplicaLister) -> None:
     """Raise ReplicaOutdated if a running replica would probe a web application's own `/health` route."""
     _require([("a web application", _SINCE_BROKER_PORT)], cluster)
+
+
+def require_fallback_name_support(cluster: ReplicaLister) -> None:
+    """Raise ReplicaOutdated if a running replica would look for a function under its default name."""
+    _require([("a function whose default name is taken or reserved", _FALLBACK_NAMES)], cluster)
 
 
 def _require(features: Sequence[tuple[str, Feature]], cluster: ReplicaLister) -> None:

@@ -149,15 +149,18 @@ class Deliveries:
 
     async def _dispatch(self, received: Received, destination: Destination) -> None:
         """Deliver an event within its subscriber's concurrency limit, or move it to a backlog queue."""
-        subscriber, size, limit = destination.subscriber, len(received.message.body), MAX_PARALLELISM
-        is_serial = False
+        size, limit, is_serial = len(received.message.body), MAX_PARALLELISM, False
         if destination.settings_url:
             settings = await self._settings.get(destination.settings_url)
+            if destination.fallback and not settings.has_default_name:
+                # While the name is unknown, a failed attempt is better than one at another function.
+                destination = destination.fallback
             if settings.durable:
                 destination = self._config.routes.durable_destination(destination)
             else:
                 is_serial = settings.concurrency < self.replicas
                 limit = settings.concurrency if is_serial else settings.concurrency // self.replicas
+        subscriber = destination.subscriber
         if is_serial and received.queue not in self._queues.serials:
             await self._defer(received, destination, self._queues.select_serial(subscriber))
         elif received.queue != self._config.queue:

@@ -26,13 +26,16 @@ class FunctionSettings(NamedTuple):
     """Maximum number of concurrent deliveries, in all replicas together."""
     durable: bool = False
     """Whether the events go to the control plane, which starts a run."""
+    has_default_name: bool = False
+    """Whether the function is known to have its default name, which may otherwise be another function's."""
 
 
 class FunctionSettingsCache:
     """Deliveries continue with the last known settings while the control plane is unavailable.
 
-    Wrong settings lose no event: a durable function's wrapper forwards its events to the control plane, and
-    Knative enforces `containerConcurrency`. Use it from one event loop only.
+    Wrong settings lose no event: a durable function's wrapper forwards its events to the control plane,
+    Knative enforces `containerConcurrency`, and a delivery to a missing name is retried. Use it from one
+    event loop only.
     """
 
     def __init__(self, http: HttpClient, system: System = REAL) -> None:
@@ -64,7 +67,9 @@ class FunctionSettingsCache:
         settings, _ = self._entries.pop(url, (FunctionSettings(), 0.0))
         try:
             fields = json.loads(response.body) if response.is_success else {}
-            settings = FunctionSettings(max(1, int(fields["concurrency"])), bool(fields["durable"]))
+            settings = FunctionSettings(
+                max(1, int(fields["concurrency"])), bool(fields["durable"]), "renamed_to" not in fields
+            )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):
             max_age = _UNKNOWN_MAX_AGE_SECONDS

@@ -9,7 +9,6 @@ from urllib.parse import quote, urljoin
 from automation.events.model import FunctionId
 from components.event_paths import FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source
-from components.naming import function_name
 
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
@@ -41,6 +40,8 @@ class Destination(NamedTuple):
     """URL of a function's delivery settings."""
     function: FunctionId | None = None
     """The function that responds, if the receiver is one."""
+    fallback: "Destination | None" = None
+    """The same function under its fallback name, if it may have that."""
 
     @property
     def public_url(self) -> str:
@@ -120,10 +121,14 @@ def _function_destination(routes: Routes, source: str, subject: str) -> Destinat
 
 
 def _build_destination(routes: Routes, tenant: str, function: str) -> Destination:
-    name = function_name(tenant, function)
+    return _destination_of(routes, FunctionId(tenant, function))
+
+
+def _destination_of(routes: Routes, function: FunctionId) -> Destination:
+    name = function.name
     path = FUNCTION_DELIVERY_PATH.format(
-        third_party_id=quote(tenant[:_MAX_CACHED_CHARACTERS], safe=""),
-        parser_id=quote(function[:_MAX_CACHED_CHARACTERS], safe=""),
+        third_party_id=quote(function.third_party_id[:_MAX_CACHED_CHARACTERS], safe=""),
+        parser_id=quote(function.parser_id[:_MAX_CACHED_CHARACTERS], safe=""),
     )
     return Destination(
         route=FUNCTION,
@@ -133,7 +138,8 @@ def _build_destination(routes: Routes, tenant: str, function: str) -> Destinatio
         timeout_seconds=routes.function_timeout_seconds,
         # The path is appended, because urljoin would resolve a name such as `..`.
         settings_url=urljoin(routes.custom_events.url, "/").removesuffix("/") + path,
-        function=FunctionId(tenant, function),
+        function=function,
+        fallback=_destination_of(routes, function.renamed()) if function.may_be_renamed else None,
     )
 
 

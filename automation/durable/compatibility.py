@@ -336,7 +336,7 @@ class CompatibilityChecker:
             for open_run in self._functions.open_runs.list_for(function)
             if open_run.revision != newest.number
         ]
-        replay = partial(self._replay, newest, function)
+        replay = partial(self._replay, newest, self._find_state(function).function)
         return self._report(names, replay, newest.number, by)
 
     def _report(

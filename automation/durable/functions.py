@@ -133,7 +133,7 @@ class DurableFunctions:
         return execution
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
-        run, name = self.start_run(call, state), call.function.name
+        run, name = self.start_run(call, state), state.function.name
         if seconds:
             run = self.executions.wait(run.id, seconds)
         if seconds and not run.is_running:
@@ -316,8 +316,8 @@ class DurableFunctions:
 
     def result_event(self, execution: Execution) -> ResponseEvent:
         """Return a finished run's result as a function response event."""
-        function = FunctionId(*execution.origin["function"])
         invocation = self._invocation(execution, None, execution.origin["invocation_id"])
+        function = invocation.function
         ended_at = datetime.datetime.fromtimestamp(execution.ended_at or execution.now, datetime.UTC)
         context = self._scheduler_context(execution)
         if execution.status == SUCCEEDED:
@@ -385,7 +385,7 @@ class DurableFunctions:
         )
         return Invocation(
             meta=meta,
-            function=FunctionId(*origin["function"]),
+            function=FunctionId(*origin["function"]).with_name(_short_name(origin["function_arn"])),
             waits=True,
             payload=payload,
             invocation_id=invocation,

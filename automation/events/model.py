@@ -2,6 +2,7 @@
 
 import datetime
 import enum
+import functools
 import hashlib
 import json
 import uuid
@@ -63,26 +64,74 @@ class Priority(enum.StrEnum):
     URGENT = "urgent"
 
 
-@dataclass(frozen=True, order=True)
+@functools.total_ordering
+@dataclass(frozen=True, eq=False)
 class FunctionId:
     """Identifies a function by its tenant (`third_party_id`) and its name (`parser_id`).
 
     Both IDs are valid Kubernetes label values: 1 to 63 letters, digits, `.`, `-` and `_`, with a letter or
     digit at both ends. They may not contain `..`, except that it separates a tenant from its stage. See
     `components.stages`.
+
+    The IDs alone do not tell whether a function has its default name or its fallback name. Take `name` and
+    `stack` from an ID that comes from a record, from an object, or from `FunctionNames.resolve`. It is equal
+    to any other with the same IDs.
     """
 
     third_party_id: str
     parser_id: str
 
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, FunctionId) and vars(self) == vars(other)
+
+    def __lt__(self, other: "FunctionId") -> bool:
+        return (self.third_party_id, self.parser_id) < (other.third_party_id, other.parser_id)
+
+    def __hash__(self) -> int:
+        return hash((self.third_party_id, self.parser_id))
+
     def __str__(self) -> str:
         return f"{self.third_party_id}/{self.parser_id}"
 
-    @classmethod
-    def from_labels(cls, manifest: Mapping[str, Any]) -> Self:
-        """Return the function of a Kubernetes object, by the object's labels."""
+    @staticmethod
+    def from_labels(manifest: Mapping[str, Any]) -> "FunctionId":
+        """Return the function of a Kubernetes object. A Knative Service and its pods also tell its name."""
         labels = manifest["metadata"]["labels"]
-        return cls(*(labels[name] for name in _ID_LABELS))
+        name = labels.get("serving.knative.dev/service") or manifest["metadata"].get("name", "")
+        return FunctionId(*(labels[label] for label in _ID_LABELS)).with_name(name)
+
+    @staticmethod
+    def from_json(entry: Mapping[str, Any]) -> "FunctionId":
+        """Return the function of a description or of a list entry."""
+        return FunctionId(entry["third_party_id"], entry["parser_id"]).with_name(entry.get("renamed_to", ""))
+
+    def as_json(self) -> dict[str, str]:
+        """Return the fields that `from_json` reads."""
+        return {**vars(self), **({"renamed_to": self.name} if self.is_renamed else {})}
+
+    def with_name(self, name: str) -> "FunctionId":
+        """Return the ID with the fallback name if `name` is that, and otherwise this ID."""
+        return renamed if naming.is_fallback_name(name) and (renamed := self.renamed()).name == name else self
+
+    def renamed(self) -> "FunctionId":
+        """Return the ID with the fallback name."""
+        return _RenamedFunctionId(self.third_party_id, self.parser_id)
+
+    @property
+    def is_renamed(self) -> bool:
+        """Whether the function is known to have its fallback name."""
+        return isinstance(self, _RenamedFunctionId)
+
+    @property
+    def may_be_renamed(self) -> bool:
+        """Whether only a lookup tells the function's name."""
+        name = self.name
+        return naming.has_short_hash(name) or bool(naming.reserved_for(name))
+
+    @property
+    def possible_names(self) -> tuple[str, ...]:
+        """The names of which the function has one. The first may be another function's."""
+        return (self.name, self.renamed().name) if self.may_be_renamed else (self.name,)
 
     @property
     def owner(self) -> str:
@@ -103,17 +152,22 @@ class FunctionId:
     @property
     def name(self) -> str:
         """Name of the function's Kubernetes objects."""
-        return naming.function_name(self.third_party_id, self.parser_id)
+        derive = naming.fallback_name if self.is_renamed else naming.function_name
+        return derive(self.third_party_id, self.parser_id)
 
     @property
     def stack(self) -> str:
         """Name of the function's stack."""
-        return naming.stack_name(self.third_party_id, self.parser_id)
+        return naming.stack_of(self.name)
 
     @property
     def selector(self) -> str:
         """The label selector for the function's Kubernetes objects."""
         return ",".join(map("{}={}".format, _ID_LABELS, (self.third_party_id, self.parser_id)))
+
+
+class _RenamedFunctionId(FunctionId):
+    """A class instead of a field, because `vars` of an ID is used in responses and queries."""
 
 
 class Batch:

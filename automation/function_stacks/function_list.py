@@ -108,7 +108,7 @@ class FunctionList:
 
     def ids(self, scope: str = "") -> Iterator[FunctionId]:
         """Yield all functions, or those in a scope. Raises DependencyUnavailable."""
-        return (FunctionId(entry["third_party_id"], entry["parser_id"]) for entry in self.summaries(scope))
+        return map(FunctionId.from_json, self.summaries(scope))
 
     def summaries(self, third_party_id: str = "") -> Iterator[dict[str, Any]]:
         """Yield the `summary` of every function, or those in a scope. Raises DependencyUnavailable."""
@@ -145,8 +145,7 @@ def summary(state: FunctionState) -> dict[str, Any]:
     deployment, build, description = state.deployment, state.build, describe(state)
     status = status_of(description)
     return {
-        "third_party_id": state.function.third_party_id,
-        "parser_id": state.function.parser_id,
+        **state.function.as_json(),
         "phase": state.visible_phase.value,
         "revision": deployment.number if deployment else None,
         "image_uri": deployment.image if deployment else None,

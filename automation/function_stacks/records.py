@@ -73,9 +73,25 @@ class Record:
 def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
     """Return the record of a function. The state of an unknown function is absent.
 
-    Raises DependencyUnavailable. Raises DeployFailed if the record is unreadable or belongs to another
-    function.
+    The state of a known function has its name. `FunctionNames.read` also decides that of an unknown one.
+    Raises DependencyUnavailable, and DeployFailed if the record is unreadable or belongs to another function.
     """
+    record = _read_stack(stacks, function)
+    is_taken = record.state.function != function
+    if (is_taken or not record.is_known) and function.may_be_renamed:
+        fallback = _read_stack(stacks, function.renamed())
+        record = fallback if is_taken or fallback.is_known else record
+    if (owner := record.state.function) != function:
+        raise DeployFailed(f"{function} and {owner} have the same stack name; rename one of them")
+    return record
+
+
+def find_stack(stacks: DeploymentEngine, function: FunctionId) -> str:
+    """Return the stack that has a function's record, if it has one. Raises what `read` raises."""
+    return read(stacks, function).stack if function.may_be_renamed else function.stack
+
+
+def _read_stack(stacks: DeploymentEngine, function: FunctionId) -> Record:
     stack = function.stack
     snapshot = stacks.outputs(stack)
     try:
@@ -86,8 +102,6 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
         ) from error
     if state is None:
         return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
-    if state.function != function:
-        raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
     has_address = PUBLIC_URL in snapshot.outputs or ADDRESS_TYPE in snapshot.resources.values()
     return Record(
         stack,

@@ -85,13 +85,13 @@ def image_problems(image: str, function: FunctionId, settings: AutomationSetting
 
 def _foreign_image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
     """Return why an image may contain another function's code, if code is isolated by function."""
-    repository, ids = settings.image_repository, (function.third_party_id, function.parser_id)
+    repository = settings.image_repository
     name = image.removeprefix(repository)
     if settings.build.source_place != naming.OWN or name == image or name[:1] not in ("", ":", "@"):
         return []
-    if naming.is_own_image(name[1:], *ids):
+    if any(naming.is_own_image(name[1:], own_name) for own_name in function.possible_names):
         return []
-    tag_prefix = naming.function_name(*ids).removeprefix(naming.FUNCTION)
+    tag_prefix = function.name.removeprefix(naming.FUNCTION)
     return [
         f"{image!r} is not allowed; allowed in {repository}: build tags of {function} without a digest, "
         f"such as {tag_prefix}-0123abcd; push your own images to another repository"

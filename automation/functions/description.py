@@ -18,8 +18,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
     Times are RFC 3339 in UTC. Revisions and events are listed newest first.
     """
     return {
-        "third_party_id": state.function.third_party_id,
-        "parser_id": state.function.parser_id,
+        **state.function.as_json(),
         "phase": state.visible_phase.value,
         "desired_at": _format_time(state.desired_at),
         "deleted_at": _format_time(state.deleted_at),

@@ -370,8 +370,9 @@ def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
 def delivery_settings(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> dict[str, object]:
-    """Return a function's concurrency limit and whether its events start durable runs."""
+    """Return a function's concurrency limit, whether its events start durable runs, and a fallback name."""
     return {
+        **({"renamed_to": state.function.name} if state.function.is_renamed else {}),
         "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
         "durable": state.is_durable and settings.functions.durable_events == SERVICE,
     }

@@ -98,7 +98,8 @@ def _to_json(value: Any) -> Any:
     if isinstance(value, datetime.datetime):
         return value.astimezone(datetime.UTC).isoformat()
     if isinstance(value, FunctionId):
-        return [value.third_party_id, value.parser_id]
+        # Earlier releases cannot read a third item, so they never apply the record under the default name.
+        return [value.third_party_id, value.parser_id, *([value.name] if value.is_renamed else [])]
     if isinstance(value, PendingApproval):
         value = replace(value, **_TOP_LEVEL_APPROVAL_FIELDS)
     return _fields(value)
@@ -139,7 +140,7 @@ def _reader(kind: Any) -> Callable[[Any], Any] | None:
     if kind is datetime.datetime:
         return datetime.datetime.fromisoformat
     if kind is FunctionId:
-        return lambda ids: FunctionId(*ids)
+        return lambda ids: FunctionId(*ids[:2]).with_name(ids[2]) if ids[2:] else FunctionId(*ids)
     if is_dataclass(kind):
         return partial(_from_json, kind)
     return kind if isinstance(kind, type) and issubclass(kind, Enum) else None

@@ -39,7 +39,8 @@ def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
     children = defaultdict[str | None, list[Run]](list)
     by_source = defaultdict[str, list[Run]](list)
     for run in ordered:
-        by_source[_FUNCTION_SOURCE + run.function.name].append(run)
+        for name in run.function.possible_names:
+            by_source[_FUNCTION_SOURCE + name].append(run)
     ambiguous = set[str]()
     for run in ordered:
         parents = _find_parents(run, ordered, by_source.get(run.entry.event.source, ()))

@@ -56,7 +56,7 @@ def read_stages(
     """
     found = defaultdict[str, Stage](Stage)
     for entry in functions.summaries(scope):
-        function = FunctionId(entry["third_party_id"], entry["parser_id"])
+        function = FunctionId.from_json(entry)
         stage = found[function.third_party_id]
         if entry["phase"] == Phase.DELETED.value:
             stage.deleted.append(function)

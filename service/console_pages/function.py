@@ -141,7 +141,7 @@ async def load_event_chain(automation: Automation, function: FunctionId) -> Even
 
 async def _invocation_count(automation: Automation, function: FunctionId) -> str:
     try:
-        history = await automation.calls.of(function)
+        history = await automation.calls.of(await automation.resolve(function))
     except PlatformError:
         return ""
     return format_count(_sum(history.calls))
@@ -166,7 +166,7 @@ async def hour_chart(
 ) -> ChartPanel:
     """Return a function's chart of the last hour, or the reason why there is none. Never raises."""
     try:
-        history = await automation.calls.of(function)
+        history = await automation.calls.of(await automation.resolve(function))
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
@@ -195,7 +195,8 @@ async def day_chart(
 ) -> ChartPanel:
     """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
-        hourly = (await automation.calls.day()).functions.get(function.name)
+        name = (await automation.resolve(function)).name
+        hourly = (await automation.calls.day()).functions.get(name)
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not (hourly and any(hourly.calls)):

@@ -12,9 +12,9 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.calls.statistics import DailyCounts, HourlyCounts
 from automation.errors import PlatformError
+from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions.conditions import Level
-from components import naming
 from service.console_pages.responses import Console, SharedQuery, page_after, without_empty
 from service.data_access import DataAccess
 from service.rest import functions
@@ -67,8 +67,7 @@ class Row:
 
 def hours_of(row: Row, day: DailyCounts) -> HourlyCounts:
     """Return a function's hourly invocations in the last day."""
-    name = naming.function_name(row.summary["third_party_id"], row.summary["parser_id"])
-    return day.functions.get(name) or HourlyCounts()
+    return day.functions.get(FunctionId.from_json(row.summary).name) or HourlyCounts()
 
 
 @dataclass(frozen=True, kw_only=True)

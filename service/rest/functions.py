@@ -159,7 +159,7 @@ async def _list_with_own_cursor(automation: Automation, query: Query) -> Page:
     if not page.after:
         return page
     last = page.functions[-1]
-    return replace(page, after=FunctionId(last["third_party_id"], last["parser_id"]).stack)
+    return replace(page, after=FunctionId.from_json(last).stack)
 
 
 def parse_query(request: Request, query_params: QueryParams) -> Query:

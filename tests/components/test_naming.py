@@ -30,11 +30,15 @@ def test_a_function_is_named_after_its_ids(third_party, parser, name):
 
 @given(st.text(), st.text())
 def test_any_ids_give_valid_names(third_party, parser):
-    image = naming.image_uri("registry.test:5000", "functions", third_party, parser, "ab" * 32)
-    assert re.fullmatch(r"[a-z][a-z0-9-]{0,48}[a-z0-9]", naming.function_name(third_party, parser))
+    for name in (naming.function_name(third_party, parser), naming.fallback_name(third_party, parser)):
+        image = naming.image_uri("registry.test:5000", "functions", third_party, name, "ab" * 32)
+        assert re.fullmatch(r"registry\.test:5000/functions:\w[\w.-]{0,127}", image)
+        assert re.fullmatch(r"[a-z][a-z0-9-]{0,48}[a-z0-9]", name)
+        assert naming.is_function_name(name)
+        assert naming.stack_of(name).startswith(naming.stack_prefix(third_party))
+    assert not naming.is_fallback_name(naming.function_name(third_party, parser))
     assert re.fullmatch(r"[a-z][a-z0-9-]{0,61}[a-z0-9]", naming.job_name(third_party, parser, "build-1"))
     assert re.fullmatch(r"[A-Za-z0-9_.-]{1,100}", naming.stack_name(third_party, parser))
-    assert re.fullmatch(r"registry\.test:5000/functions:\w[\w.-]{0,127}", image)
 
 
 @given(st.tuples(IDS, IDS), st.tuples(IDS, IDS))
@@ -44,7 +48,7 @@ def test_any_ids_give_valid_names(third_party, parser):
 @example(("x" * 40, "y"), ("x" * 41, "y"))
 @example(("Demo", "hello"), ("demo", "hello-e9b02f8b"))
 def test_function_and_job_names_are_unique(one, other):
-    for name in (naming.function_name, naming.stack_name, naming.job_name):
+    for name in (naming.function_name, naming.fallback_name, naming.stack_name, naming.job_name):
         assert (name(*one) == name(*other)) == (one == other)
     assert (naming.job_name("a", "b", one[0]) == naming.job_name("a", "b", other[0])) == (one[0] == other[0])
 

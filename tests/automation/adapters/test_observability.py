@@ -29,7 +29,7 @@ from tests.waiting import eventually
 
 POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
 LONG = FunctionId("9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d", "1b9d6bcd-bbfd-4b2d-9b5d-ab8dfbbd4bed")
-STATE = Mock(deployments=[Mock(revision=f"{LONG.name}-00040"), Mock(revision="")])
+STATE = Mock(function=LONG, deployments=[Mock(revision=f"{LONG.name}-00040"), Mock(revision="")])
 
 
 def result(*series):

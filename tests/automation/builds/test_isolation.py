@@ -67,8 +67,9 @@ def test_similar_names_share_no_secret_and_no_tag(tenant, name, other_tenant, ot
         admit(event, settings(tenants=ISOLATED))
 
     # A tenant controls the hash of its content, and the suffixes of a rebuild.
-    own = naming.image_uri("r", "f", tenant, name, naming.digest(other_tenant, other_name), isolated=True)
-    other = naming.image_uri("r", "f", other_tenant, other_name, "0" * 64, isolated=True)
+    names = naming.function_name(tenant, name), naming.function_name(other_tenant, other_name)
+    own = naming.image_uri("r", "f", tenant, names[0], naming.digest(other_tenant, other_name), isolated=True)
+    other = naming.image_uri("r", "f", other_tenant, names[1], "0" * 64, isolated=True)
     assert not other.startswith(own[:-8])
 
 

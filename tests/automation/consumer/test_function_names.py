@@ -1,0 +1,46 @@
+"""The consumer delivers to a default name only if it cannot be another function's."""
+
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
+
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.delivery import Deliveries, Received
+from automation.consumer.queues import WaitingQueues
+from automation.events.model import FunctionId
+from components.manifests.function import START_EVENT, start_source
+from kn_common.state_storage.system import REAL
+from tests.automation.colliding_ids import PRODUCTION
+from tests.automation.consumer.test_consumer import ROUTES, message
+from tests.automation.tables import cases
+from tests.tinyserver import Response, TinyServer
+
+SETTINGS = {"concurrency": 10, "durable": False}
+FALLBACK = PRODUCTION.renamed().name
+
+
+@cases(
+    default=(PRODUCTION, Response(200, SETTINGS), PRODUCTION.name),
+    renamed=(PRODUCTION, Response(200, SETTINGS | {"renamed_to": FALLBACK}), FALLBACK),
+    no_such_function=(PRODUCTION, Response(404), FALLBACK),
+    unavailable=(PRODUCTION, Response(503), FALLBACK),
+    plain_name=(FunctionId("acme", "hello"), Response(503), "lambda-acme-hello"),
+)
+async def test_name_that_receives_an_event(function, settings, name):
+    attributes = {"type": START_EVENT, "source": start_source(function.third_party_id)}
+    headers = {f"ce-{key}": value for key, value in (attributes | {"subject": function.parser_id}).items()}
+    paths = []
+
+    def respond(request):
+        paths.append(request.path)
+        return settings if request.method == "GET" else Response(204)
+
+    with TinyServer() as server:
+        server.handler = respond
+        urls = {"foreign_events_url": server.url, "function_url": f"{server.url}/{{name}}"}
+        routes = replace(ROUTES, service_url=server.url, **urls)
+        config = DispatcherConfig(queue="events", routes=routes)
+        deliveries = Deliveries(WaitingQueues("events", 1), AsyncMock(), Mock(), config, Mock(), REAL)
+        await deliveries.start(Received(Mock(), "events", 7, message(headers=headers)))
+        deliveries.close()
+
+    assert [path for path in paths if path.startswith("/lambda-")] == [f"/{name}"]
