@@ -18,6 +18,7 @@ from doctor import (
     capacity,
     cluster,
     environment,
+    name_collisions,
     network,
     nodes,
     object_storage,
@@ -70,6 +71,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "environment": environment.check_objects,
     tenant_isolation.SUBJECT: tenant_isolation.check,
     token_creators.SUBJECT: token_creators.check,
+    name_collisions.SUBJECT: name_collisions.check,
     "public functions": outdated_wrappers.check,
 }
 

@@ -119,15 +119,21 @@ def _count_http_rules(policy: Manifest) -> int:
     return sum(any(port["port"] == HTTP for port in rule["ports"]) for rule in policy["spec"]["ingress"])
 
 
-def _check_secrets(cluster: Cluster, namespace: str) -> Iterator[Finding]:
+def list_secret_variables(cluster: Cluster, namespace: str) -> dict[FunctionId, list[SecretVariable]]:
+    """Return each function that has a Knative Service, with its variables that reference Secrets."""
     path = f"/apis/{SERVING}/namespaces/{namespace}/services"
-    for service in cluster.client.pages(path, labels=HAS_FUNCTION_LABELS):
-        function = FunctionId.from_labels(service)
-        variables = [
+    return {
+        FunctionId.from_labels(service): [
             SecretVariable(name=entry["name"], secret=reference["name"], key=reference["key"])
             for entry in service["spec"]["template"]["spec"]["containers"][0].get("env", ())
             if (reference := entry.get("valueFrom", {}).get("secretKeyRef"))
         ]
+        for service in cluster.client.pages(path, labels=HAS_FUNCTION_LABELS)
+    }
+
+
+def _check_secrets(cluster: Cluster, namespace: str) -> Iterator[Finding]:
+    for function, variables in list_secret_variables(cluster, namespace).items():
         for problem in foreign_secret_problems(variables, function.third_party_id):
             yield _note(
                 f"{function} keeps running, but deploying its specification will fail: {problem}",
