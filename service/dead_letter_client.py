@@ -50,8 +50,10 @@ PATHS: Final = {
 
 _MAX_EXIT_DELAY: Final = datetime.timedelta(seconds=30)
 """Maximum time between a function's exit and the dead letter that it caused."""
-_MAX_CONCURRENT: Final = 4
+_MAX_CONCURRENT: Final = 1
+"""Requests of one tenant that are forwarded at a time. Each locks the queue for all tenants."""
 _MAX_QUEUED: Final = 16
+_CONNECTIONS: Final = 4
 _MAX_BODY_BYTES: Final = 64 * 1024
 _BODY_TIMEOUT_SECONDS: Final = 10.0
 _FORWARDED_HEADERS: Final = ("content-type", "retry-after", "www-authenticate", "allow")
@@ -74,7 +76,7 @@ class DeadLetterGateway:
 
     def __init__(self, url: str, automation: Automation) -> None:
         self._automation = automation
-        self._client = DeadLetterClient(url, connections=_MAX_CONCURRENT) if url else None
+        self._client = DeadLetterClient(url, connections=_CONNECTIONS) if url else None
         self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
 
     def endpoints(self) -> list[Endpoint]:

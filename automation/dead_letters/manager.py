@@ -33,6 +33,8 @@ from automation.dead_letters.views import (
     detail,
     to_replay_message,
 )
+from automation.requesters import requester
+from automation.threads import FairSemaphore
 from components import stages
 from kn_common.state_storage.system import REAL, System
 
@@ -243,10 +245,12 @@ class DeadLetterManager:
         """Replay the transient dead letters whose delay has passed.
 
         One event may have crashed the receiver while it was handling the others. A receiver that was down
-        therefore gets one dead letter at a time.
+        therefore gets one dead letter at a time. A tenant gets at most one batch, and leaves another for the
+        others, so its backlog does not delay their replays.
         """
         now = self._system.now()
         crashed_receivers: set[str] = set()
+        slots = FairSemaphore[None](self._policy.batch, self._system)
 
         def is_due(stored: DeadLetterInfo) -> bool:
             has_waited = stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
@@ -259,8 +263,11 @@ class DeadLetterManager:
             crashed_receivers.add(receiver)
             return is_first
 
+        def is_selected(stored: DeadLetterInfo) -> bool:
+            return is_due(stored) and slots.acquire(requester(stored.owner))
+
         report = await self._replay(
-            DeadLetterQueue.WAITING, self._select(is_due, self._policy.batch), admit, force=False
+            DeadLetterQueue.WAITING, self._select(is_selected, slots.capacity), admit, force=False
         )
         self._failed_ids.update(letter["id"] for letter in report.failed)
         if report.is_empty:

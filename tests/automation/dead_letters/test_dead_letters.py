@@ -211,6 +211,18 @@ async def test_related_failures_are_replayed_gradually():
         assert [message.message_id for message in waiting] == remaining
 
 
+async def test_backlog_of_one_tenant_does_not_delay_other_replays():
+    tenants = ["busy"] * 30 + ["quiet"]
+    dead = (
+        binary(id=f"{name}-{n}", thirdpartyid=name, knativeerrorcode="503") for n, name in enumerate(tenants)
+    )
+    report = await manager_of([*map(stored, dead)]).replay_due()
+    assert [letter["event_id"] for letter in report.replayed] == [
+        *(f"busy-{n}" for n in range(10)),
+        "quiet-30",
+    ]
+
+
 COMMAND, INVOKE = "io.knative.lambda.command.function.deploy", "io.knative.lambda.invoke.async"
 ENCODED_COMMAND = COMMAND.replace(".", "%2E", 1)
 OF_ACME = {"thirdpartyid": "acme", "knativeerrorcode": "503"}
