@@ -152,7 +152,7 @@ class LiveStatus:
     async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, Sequence[Run], str]:
         """Return a function's failures and their latest runs, or why they cannot be read."""
         try:
-            failures = (await self._runs.failures(function)).get(function)
+            failures = await self._runs.failures(function)
             return failures, await self._runs.failed(failures, fresh=True), ""
         except PlatformError as error:
             return None, (), error.message
@@ -160,10 +160,11 @@ class LiveStatus:
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
-        failures, awaiting_callback = await asyncio.gather(
-            _or_default(self._runs.failures(), {}), _or_default(self._durable.awaiting_callback(), {})
-        )
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
+        failures, awaiting_callback = await asyncio.gather(
+            _or_default(self._runs.failures_of(summaries), {}),
+            _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
+        )
         rows = {
             name: {**summary, **_failure_counts(failures.get(name), ())}
             for name, summary in summaries.items()

@@ -21,6 +21,7 @@ from automation.ports import ByteStream, LiveLogs, ObjectStore
 from automation.requesters import requester
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 # The provenance chain of a revision, and its object keys.
@@ -389,16 +390,16 @@ class ProvenanceQueries:
             lambda: revision_chain(self._get_state(function), revision), requester()
         )
 
-    async def by_digest(self, digest: str) -> list[Chain]:
+    async def by_digest(self, digest: str, scope: str = "") -> list[Chain]:
         """Return revisions by the digest of their image or source, newest first. Raises ValueError."""
         return await self._readers.run(
-            lambda: self._read_chains(digest_prefix("image", digest), digest_prefix("source", digest)),
+            lambda: self._read_chains(scope, digest_prefix("image", digest), digest_prefix("source", digest)),
             requester(),
         )
 
-    async def by_event(self, event_id: str) -> list[Chain]:
+    async def by_event(self, event_id: str, scope: str = "") -> list[Chain]:
         """Return revisions that an event requested or rolled out, newest first."""
-        return await self._readers.run(lambda: self._read_chains(event_prefix(event_id)), requester())
+        return await self._readers.run(lambda: self._read_chains(scope, event_prefix(event_id)), requester())
 
     async def attestation(self, build: Entry) -> bytes | None:
         """Return the stored attestation of a build, or None if there is none."""
@@ -414,7 +415,10 @@ class ProvenanceQueries:
         """Stop accepting queries."""
         self._readers.close()
 
-    def _read_chains(self, *prefixes: str) -> list[Chain]:
-        keys = islice((key for prefix in prefixes for key in self._objects.keys(prefix)), MAX_SEARCH_RESULTS)
+    def _read_chains(self, scope: str, *prefixes: str) -> list[Chain]:
+        found = (key for prefix in prefixes for key in self._objects.keys(prefix))
+        keys = islice(
+            (key for key in found if stages.includes(scope, key.split("/")[-3])), MAX_SEARCH_RESULTS
+        )
         chains = [json.loads(body) for body in map(self._objects.get, keys) if body]
         return sorted(chains, key=lambda chain: str(chain["update"]["at"]), reverse=True)

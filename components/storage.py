@@ -25,11 +25,14 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents.
 - `builds/index/{time}/{tenant}/{parser}/{build}/{job}/{status}`: empty index objects. The time counts down,
   so a listing starts with the newest build. A listing reads at most 20,000 keys, about 10,000 builds.
+- `builds/tenants/{tenant}/…`: the same index for each tenant. See `automation/listings.py`.
 - `builds/plans/{expiry}/{tenant}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that are pending
   approval, and their events.
 - `builds/own-images/{tag or digest}`, `builds/unused-images.json`: the images that builds have pushed, and
   since when each is unused.
-- `runs/entries/{run}/…`, `runs/functions/…`, `runs/latest/…`: failed invocations and two indexes.
+- `runs/entries/{run}/…`: failed invocations. `runs/{functions,latest,tenants,correlated}/…` are their
+  indexes.
+- `runs/calls/…`: the invocation history. `runs/{called,called-by-tenant}/…` are its indexes.
 - `runs/signed/{message}/{try}`: responses to signed invocations, for duplicates.
 - `runs/failing-tasks`: background tasks that keep failing, by replica.
 - `logs/{tenant}/{parser}/…`: function logs by pod.

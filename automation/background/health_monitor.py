@@ -21,6 +21,7 @@ from automation.ports import DeploymentEngine
 from automation.rollout_watcher import ServiceObserver
 from automation.runs.record import FAILED
 from automation.runs.store import Failures, RunStore
+from components import stages
 from components.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0
@@ -91,7 +92,12 @@ class HealthMonitor:
 
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
-        ranked = sorted(self._runs.failures(within=FAILURE_WINDOW).items(), key=lambda item: -item[1].count)
+        recent = self._runs.failures(within=FAILURE_WINDOW)
+        if not recent.is_complete:
+            tenants = {stages.owner_of(function.third_party_id) for function in self._summaries}
+            for tenant in takewhile(lambda _: not should_stop(), sorted(tenants)):
+                recent |= self._runs.tenant_failures(tenant, FAILURE_WINDOW)
+        ranked = sorted(recent.items(), key=lambda item: -item[1].count)
         named = {function: function for function in self._summaries}  # A run's record lacks the name.
         ranked = [(named.get(function, function), failures) for function, failures in ranked]
         counts = {function: failures.count for function, failures in ranked}

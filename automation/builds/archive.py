@@ -13,6 +13,7 @@ from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
+from automation.listings import Scan, TimeIndex
 from automation.ports import ByteStream, ObjectStore
 from automation.settings import AutomationSettings
 from automation.source.image_layers import MAX_REUSE_AGE
@@ -47,6 +48,7 @@ def status_of(status: BuildStatus) -> str:
 #
 #   builds/entries/{build ID}/{job}.json                               the entry
 #   builds/index/{time}/{tenant}/{function}/{build ID}/{job}/{status}  empty; lists builds, newest first
+#   builds/tenants/{tenant without stage}/{time}/…                     empty; the same for one tenant
 #   builds/correlated/{correlation ID hash}/{build ID}/{job}           empty; lookup by correlation ID
 #   builds/logs/{build ID}/{job}.log                                   the log
 #
@@ -55,7 +57,8 @@ def status_of(status: BuildStatus) -> str:
 # finishes.
 
 _BUILDS: Final = "builds/"
-INDEX: Final = f"{_BUILDS}index/"
+INDEX: Final = TimeIndex(f"{_BUILDS}index/", f"{_BUILDS}tenants/", limit=20_000)
+"""A list reads up to `limit` keys, which cover ten thousand builds."""
 _STARTED: Final = "started"
 _MAX_TIMESTAMP_MS: Final = 10**13
 """Time from which the keys count down, in milliseconds since 1970: the year 2286."""
@@ -122,12 +125,12 @@ class Entry:
         return f"{builds_of_correlation(self.correlation_id)}{self.build_id}/{self.job_name}"
 
     @property
-    def index_key(self) -> str:
-        """Key in the index."""
+    def index_keys(self) -> tuple[str, ...]:
+        """Keys in the index."""
         requested_at = datetime.datetime.fromisoformat(self.requested_at)
         countdown = max(0, _MAX_TIMESTAMP_MS - int(requested_at.timestamp() * 1000))
         names = (self.third_party_id, self.parser_id, self.build_id, self.job_name)
-        return f"{INDEX}{countdown:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}"
+        return INDEX.keys_for(f"{countdown:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}")
 
 
 class IndexedBuild(NamedTuple):
@@ -156,11 +159,9 @@ def builds_of_correlation(correlation_id: str) -> str:
     return _BUILDS + model.correlated_folder(correlation_id)
 
 
-def parse_index_keys(keys: Iterable[str]) -> Iterable[IndexedBuild]:
-    """Yield the builds of sorted index keys, newest first."""
-    for names, group in groupby(
-        (key.removeprefix(INDEX) for key in keys), lambda key: key.rpartition("/")[0]
-    ):
+def parse_index(scan: Iterable[str]) -> Iterator[IndexedBuild]:
+    """Yield the builds of the names in the index, newest first."""
+    for names, group in groupby(scan, lambda key: key.rpartition("/")[0]):
         segments = names.split("/")
         if len(segments) == 5:
             final_statuses = [status for key in group if (status := key.rpartition("/")[2]) in ENDED]
@@ -236,10 +237,8 @@ def load_entry(body: bytes) -> Entry:
 
 # Stores build entries and logs in a bucket. The bucket's lifecycle policy deletes them.
 
-MAX_SCANNED: Final = 20_000
-"""Maximum number of index keys read for one list. They cover ten thousand builds."""
 _MAX_ENTRIES_PER_ID: Final = 20
-"""Maximum number of entries read for one build ID."""
+"""Number of a tenant's entries after which the search for a build ID stops."""
 _THREADS: Final = 8
 
 
@@ -252,7 +251,7 @@ class Archive:
 
     def put(self, *entries: Entry) -> None:
         """Store entries and their index keys."""
-        keys = (key for entry in entries for key in (entry.index_key, entry.correlated_key))
+        keys = (key for entry in entries for key in (*entry.index_keys, entry.correlated_key))
         objects = [(key, b"", "application/octet-stream") for key in keys]
         self.put_objects(*objects, *((entry.key, dump_entry(entry), "application/json") for entry in entries))
 
@@ -263,14 +262,15 @@ class Archive:
 
     def find(self, build_id: str, tenant: str = "") -> Entry | None:
         """Return the latest build with this ID, or None. Senders choose IDs, so tenants may share one."""
-        keys = islice(self.objects.keys(entries_folder(build_id)), _MAX_ENTRIES_PER_ID)
-        entries = (entry for entry in self._load(keys) if entry.function.matches(tenant))
+        keys, entries = self.objects.keys(entries_folder(build_id)), list[Entry]()
+        while len(entries) < _MAX_ENTRIES_PER_ID and (batch := list(islice(keys, _MAX_ENTRIES_PER_ID))):
+            entries += (entry for entry in self._load(batch) if entry.function.matches(tenant))
         return max(entries, key=lambda entry: entry.requested_at, default=None)
 
     def correlated(self, correlation_id: str) -> list[Entry]:
         """Return the builds with a correlation id, newest first."""
         folder = builds_of_correlation(correlation_id)
-        names = (key.split("/")[-2:] for key in islice(self.objects.keys(folder), MAX_SCANNED))
+        names = (key.split("/")[-2:] for key in islice(self.objects.keys(folder), INDEX.limit))
         entries = self._load(entry_key(*name) for name in names)
         return sorted(entries, key=lambda entry: entry.requested_at, reverse=True)
 
@@ -282,9 +282,9 @@ class Archive:
         """Return the entries of indexed builds, skipping deleted entries."""
         return self._load(entry_key(build.build_id, build.job_name) for build in builds)
 
-    def index(self) -> Iterator[IndexedBuild]:
-        """Yield builds from the first MAX_SCANNED index keys, newest first."""
-        yield from parse_index_keys(islice(self.objects.keys(INDEX), MAX_SCANNED))
+    def scan(self, scope: str = "") -> Scan:
+        """Return the newest names in the index of all tenants, or of a scope's tenant. See `parse_index`."""
+        return Scan(INDEX.read(self.objects, scope), INDEX.limit)
 
     def put_log(self, entry: Entry, body: bytes) -> None:
         """Store a build's log, replacing any earlier log."""

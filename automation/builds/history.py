@@ -3,7 +3,7 @@
 import contextlib
 import datetime
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
@@ -23,6 +23,7 @@ from automation.builds.logs import (
 from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
+from automation.listings import Scan
 from automation.ports import LiveLogs, Tracer
 from automation.requesters import requester
 from automation.source import image_layers
@@ -265,6 +266,15 @@ class Query:
     """The name of a stage, or `production`."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Page:
+    """The builds of a query, most recently requested first."""
+
+    builds: Sequence[Entry]
+    is_complete: bool
+    """False if the search stopped before it had enough builds. Older builds may match."""
+
+
 class BuildQueries:
     """Reads builds and their logs. `state_of` returns a function's record.
 
@@ -288,9 +298,15 @@ class BuildQueries:
         self._readers = BoundedExecutor(system=system)
         self._logs = OpenLogs(max_followers, system)
 
-    async def list(self, query: Query) -> list[Entry]:
-        """Return builds, most recently requested first."""
-        return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)], requester())
+    async def list(self, query: Query) -> Page:
+        """Return the builds of a query."""
+
+        def read() -> Page:
+            scan = self._archive.scan(query.third_party_id)
+            builds = [*islice(self._matching(query, scan), query.limit)]
+            return Page(builds=builds, is_complete=len(builds) == query.limit or not scan.cut_after)
+
+        return await self._readers.run(read, requester())
 
     async def find(self, build_id: str, *, preview: bool = False, tenant: str = "") -> Entry | None:
         """Return the latest build with this ID, or None. See `Archive.find`.
@@ -328,12 +344,12 @@ class BuildQueries:
                 return replace(entry, logs_preview=self._read_log_tail(entry) or None)
         return entry
 
-    def _matching(self, query: Query) -> Iterator[Entry]:
+    def _matching(self, query: Query, scan: Scan) -> Iterator[Entry]:
         if query.correlation_id:
             entries = map(self._refresh, self._archive.correlated(query.correlation_id))
             yield from (build for build in entries if _may_match(build, query))
             return
-        candidates = (build for build in self._archive.index() if _may_match(build, query))
+        candidates = (build for build in archive.parse_index(scan) if _may_match(build, query))
         while batch := list(islice(candidates, min(query.limit, _BATCH_SIZE))):
             refreshed = map(self._refresh, self._archive.load(batch))
             yield from (build for build in refreshed if query.status in ("", build.status))

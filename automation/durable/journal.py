@@ -26,6 +26,7 @@ from automation.durable.operations import RequestRejected
 from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
+from automation.listings import first_keys_per_folder, tenant_prefixes
 from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
@@ -238,7 +239,6 @@ MAX_OPEN_RUNS: Final = MAX_RUNS
 """Maximum number of open runs of one function."""
 COUNT_CACHE_SECONDS: Final = 5.0
 """How long a count is cached."""
-_MAX_AWAITING_CALLBACK: Final = 5000
 
 
 class OpenRun(NamedTuple):
@@ -280,14 +280,13 @@ class OpenRuns:
         else:
             self._objects.delete(f"{ASKING}{function}/{run}")
 
-    def awaiting_callback(self, function: FunctionId | None = None) -> dict[FunctionId, list[str]]:
-        """Return the runs that wait for a callback, of one function or of all."""
+    def awaiting_callback(self, scope: FunctionId | str, limit: int) -> dict[FunctionId, list[str]]:
+        """Return up to `limit` runs that wait for a callback, of one function or of each in a scope."""
         runs: dict[FunctionId, list[str]] = {}
-        for key in islice(
-            self._objects.keys(f"{ASKING}{function}/" if function else ASKING), _MAX_AWAITING_CALLBACK
-        ):
-            tenant, name, run = key.removeprefix(ASKING).split("/")
-            runs.setdefault(FunctionId(tenant, name), []).append(run)
+        for prefix in tenant_prefixes(ASKING, scope) if isinstance(scope, str) else [f"{ASKING}{scope}/"]:
+            for key in first_keys_per_folder(self._objects, prefix, limit):
+                tenant, name, run = key.removeprefix(ASKING).split("/")
+                runs.setdefault(FunctionId(tenant, name), []).append(run)
         return runs
 
     def counts(self, function: FunctionId) -> Mapping[int, int]:

@@ -460,19 +460,17 @@ class DurableRuns:
         """Return the runs of a function that have not ended."""
         return await self._handlers.run(lambda: self._starter.open_runs.list_for(function), requester())
 
-    async def awaiting_callback(
-        self, function: FunctionId | None = None
-    ) -> Mapping[FunctionId, Sequence[str]]:
-        """Return the runs that wait for a callback, of one function or of all."""
+    async def awaiting_callback(self, scope: FunctionId | str) -> Mapping[FunctionId, Sequence[str]]:
+        """Return the first runs that wait for a callback, of one function or of each in a scope."""
         return await self._readers.run(
-            lambda: self._starter.open_runs.awaiting_callback(function), requester()
+            lambda: self._starter.open_runs.awaiting_callback(scope, _MAX_RUNS_READ), requester()
         )
 
     async def pending_callbacks(
         self, function: FunctionId, runs: Sequence[str]
     ) -> list[tuple[str, Mapping[str, Any]]]:
         """Return some of these runs with the callback step that each waits for, oldest first."""
-        unread, results = iter(runs[:_MAX_RUNS_READ]), []
+        unread, results = iter(runs), []
 
         def read_next_open_run() -> None:
             for run in unread:

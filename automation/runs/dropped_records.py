@@ -8,10 +8,10 @@ from itertools import islice
 from typing import Final
 
 from automation.events.model import FunctionId
+from automation.listings import MAX_SCANNED, tenant_prefixes
 from automation.ports import ObjectStore
 from automation.runs.record import reverse_timestamp
-from automation.runs.store import MAX_SCANNED, Query
-from components import stages
+from automation.runs.store import Query
 from kn_common.state_storage.system import REAL, System
 
 WINDOW: Final = datetime.timedelta(days=1)
@@ -33,8 +33,10 @@ class DroppedRecords:
     def count(self, query: Query, now: datetime.datetime) -> int:
         """Return how many records of a query's functions were dropped within WINDOW."""
         tenant_id, name = query.third_party_id, query.parser_id
-        prefix = f"{tenant_id}/{name}/" if tenant_id and name else stages.owner_of(tenant_id)
-        keys = islice(self._objects.keys(_PREFIX + prefix), MAX_SCANNED)
+        prefixes = (
+            [f"{_PREFIX}{tenant_id}/{name}/"] if tenant_id and name else tenant_prefixes(_PREFIX, tenant_id)
+        )
+        keys = (key for prefix in prefixes for key in islice(self._objects.keys(prefix), MAX_SCANNED))
         oldest = reverse_timestamp(now - WINDOW)
         return sum(
             int(count)

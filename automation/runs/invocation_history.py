@@ -16,7 +16,6 @@ import zlib
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
 from typing import Any, Final
 
 from automation import untrusted_json
@@ -25,6 +24,7 @@ from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
 from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
+from automation.listings import Scan, TimeIndex
 from automation.logs.lines import (
     HANDLED,
     NOT_HANDLED,
@@ -38,7 +38,7 @@ from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
 from automation.runs.redaction import find_masked, redact_run
-from automation.runs.store import MAX_LIMIT, MAX_SCANNED, Page, Query, RunStore
+from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run
@@ -358,11 +358,9 @@ _MAX_PODS: Final = 5
 _MAX_LINES: Final = 2 * MAX_INVOCATIONS
 _MAX_READS: Final = 8
 """Limits on how much a reader reads from a function's pods."""
-_INVOCATIONS_PREFIX, _RECENTLY_INVOKED_PREFIX, _REPLAY_REPORTS_PREFIX = (
-    "runs/calls/",
-    "runs/called/",
-    "runs/trials/",
-)
+_INVOCATIONS_PREFIX: Final = "runs/calls/"
+_REPLAY_REPORTS_PREFIX: Final = "runs/trials/"
+_RECENTLY_INVOKED: Final = TimeIndex("runs/called/", "runs/called-by-tenant/")
 _MAX_KEY_CHARACTER: Final = "~"
 """Sorts after every other character in a key."""
 _LOG: Final = logging.getLogger(__name__)
@@ -414,11 +412,8 @@ class InvocationHistory:
     def add(self, function: FunctionId, invocations: Iterable[InvocationRecord]) -> None:
         """Store invocations. Idempotent."""
         if self._store(self._get_state(function), invocations):
-            self._objects.put(
-                f"{_RECENTLY_INVOKED_PREFIX}{record.reverse_timestamp(self._now())}/{function}",
-                b"",
-                "application/json",
-            )
+            for key in _RECENTLY_INVOKED.keys_for(f"{record.reverse_timestamp(self._now())}/{function}"):
+                self._objects.put(key, b"", "application/json")
 
     def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations, newest first."""
@@ -591,7 +586,7 @@ class InvocationHistory:
             return [FunctionId(query.third_party_id, query.parser_id)]
         functions: dict[FunctionId, None] = {}
         for function in map(
-            _function_from_key, islice(self._objects.keys(_RECENTLY_INVOKED_PREFIX), MAX_SCANNED)
+            _function_from_key, Scan(_RECENTLY_INVOKED.read(self._objects, query.third_party_id))
         ):
             if function.matches(query.third_party_id, query.parser_id):
                 functions[function] = None

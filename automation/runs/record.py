@@ -4,6 +4,7 @@
     runs/entries/{run}/event                                 the original event
     runs/functions/{tenant}/{parser}/{time}/{run}/{calls}    empty; index by function
     runs/latest/{time}/{tenant}/{parser}/{run}/{calls}       empty; index of all functions
+    runs/tenants/{tenant without stage}/{time}/…             empty; the same index for one tenant
     runs/correlated/{hash of correlation ID}/{time}/…        empty; index by correlation ID
 
 The keys of durable runs start with `durable/` instead of `runs/`. They are in the bucket of the function
@@ -27,6 +28,7 @@ from typing import Any, Final, NamedTuple, Self
 from automation import untrusted_json
 from automation.events import model
 from automation.events.model import FunctionId
+from automation.listings import TimeIndex
 from automation.logs import lines
 from components.manifests.broker import RETRIES, RETRY_SECONDS
 from components.naming import DURABLE_RUNS
@@ -89,6 +91,7 @@ ROOTS: Final = ("runs/", DURABLE_RUNS)
 ENTRIES: Final = "entries/"
 BY_FUNCTION: Final = "functions/"
 LATEST: Final = "latest/"
+INDEXES: Final = {root: TimeIndex(root + LATEST, f"{root}tenants/") for root in ROOTS}
 
 FAILED: Final = "failed"
 """Entry kind: a failed invocation, as reported by its pod."""
@@ -207,7 +210,7 @@ class Entry:
 
     @property
     def index_keys(self) -> tuple[str, ...]:
-        """Keys in the indexes by function, of all functions, and by correlation ID."""
+        """Keys in the indexes by function, by time, and by correlation ID."""
         is_indexed = self.kind in (FAILED, FAILURE_RESPONSE, REQUESTED) or (
             self.is_durable and self.kind == STARTED
         )
@@ -217,10 +220,12 @@ class Entry:
         function = f"{self.function.third_party_id}/{self.function.parser_id}"
         failed = f"0{1 + self.more}" if self.is_repetition else 1 + self.more
         calls = {FAILED: failed, REQUESTED: _NOT_FAILED, STARTED: _NOT_FAILED}.get(self.kind, 0)
-        prefixes = [LATEST, *([model.correlated_folder(self.correlation_id)] if self.correlation_id else [])]
+        name = f"{reverse_time}/{function}/{self.run_id}/{calls}"
+        correlated = [model.correlated_folder(self.correlation_id)] if self.correlation_id else []
         return (
             f"{self.root}{BY_FUNCTION}{function}/{reverse_time}/{self.run_id}/{calls}",
-            *(f"{self.root}{prefix}{reverse_time}/{function}/{self.run_id}/{calls}" for prefix in prefixes),
+            *INDEXES[self.root].keys_for(name),
+            *(f"{self.root}{folder}{name}" for folder in correlated),
         )
 
     def dumps(self) -> bytes:

@@ -6,12 +6,14 @@ import logging
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice, takewhile
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
+from automation.listings import MAX_SCANNED, Scan, read_names
 from automation.logs.lines import (
     NOT_HANDLED,
     PodLine,
@@ -38,6 +40,7 @@ from automation.runs.record import (
     user_frames,
 )
 from automation.threads import BoundedExecutor
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 # Finds failed invocations in the log of a pod that sends no records. Each ends with a line with all IDs.
@@ -184,8 +187,6 @@ def _count_first_attempts(entries: Iterable[Entry]) -> int:
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
-MAX_SCANNED: Final = 5000
-"""Maximum number of keys that one list or count reads."""
 MAX_ENTRIES: Final = 100
 """Maximum number of entries read for one run. The latest are read."""
 FAILURE_WINDOW: Final = datetime.timedelta(days=1)
@@ -240,6 +241,13 @@ class Failures:
     last_at: datetime.datetime
 
 
+class FailureCounts(dict[FunctionId, Failures]):
+    """Failures by function."""
+
+    is_complete = True
+    """False if the count stopped at MAX_SCANNED keys. Older failures are then missing."""
+
+
 class RunStore:
     """Stores and lists runs. Every method except `close` raises DependencyUnavailable."""
 
@@ -286,7 +294,8 @@ class RunStore:
 
     def page(self, query: Query) -> Page:
         """Return the runs of a query."""
-        index_entries = self._latest_entries(query)
+        prefix, scan = _list_prefix(query), self._scan(query)
+        index_entries = _latest_entries((prefix + name for name in scan), query)
         page_entries = list(islice(index_entries, query.limit))
         pairs = zip(
             page_entries,
@@ -301,15 +310,24 @@ class RunStore:
         )
         has_more = next(index_entries, None) is not None
         return Page(
-            runs=runs, after=page_entries[-1].key.removeprefix(_list_prefix(query)) if has_more else ""
+            runs=runs, after=page_entries[-1].key.removeprefix(prefix) if has_more else scan.cut_after
         )
 
     def failures(
         self, function: FunctionId | None = None, within: datetime.timedelta = FAILURE_WINDOW
-    ) -> Mapping[FunctionId, Failures]:
+    ) -> FailureCounts:
         """Return the failures in the last day or a shorter time, for one function or all."""
+        query = Query(**vars(function)) if function else Query()
+        return self._count_failures(_list_prefix(query), self._scan(query), within)
+
+    def tenant_failures(self, tenant: str, within: datetime.timedelta = FAILURE_WINDOW) -> FailureCounts:
+        """Return the failures of a tenant and its stages. Use it when the count for all is incomplete."""
+        names = (read_names(self._objects, index.tenant_folder(tenant)) for index in record.INDEXES.values())
+        return self._count_failures(record.LATEST, Scan(heapq.merge(*names)), within)
+
+    def _count_failures(self, prefix: str, scan: Scan, within: datetime.timedelta) -> FailureCounts:
         since = milliseconds(self._clock() - within)
-        keys = self._merged_keys(_list_prefix(Query(**vars(function)) if function else Query()))
+        keys = (prefix + name for name in scan)
         runs_by_function = defaultdict[FunctionId, dict[str, bool]](dict)
         last: dict[FunctionId, int] = {}
         unrecorded = Counter[FunctionId]()
@@ -323,19 +341,23 @@ class RunStore:
             runs = runs_by_function[index_entry.function]
             runs[index_entry.run_id] = runs.get(index_entry.run_id, False) or not index_entry.is_repetition
             unrecorded[index_entry.function] += max(0, index_entry.calls - 1)
-        return {
-            function_id: Failures(
-                count=max(len(runs), sum(runs.values()) + unrecorded[function_id]),
-                runs=tuple(islice(runs, DEFAULT_LIMIT)),
-                has_more=len(runs) > DEFAULT_LIMIT,
-                last_at=datetime.datetime.fromtimestamp(last[function_id] / 1000, datetime.UTC),
-            )
-            for function_id, runs in runs_by_function.items()
-        }
+        counts = FailureCounts(
+            {
+                function_id: Failures(
+                    count=max(len(runs), sum(runs.values()) + unrecorded[function_id]),
+                    runs=tuple(islice(runs, DEFAULT_LIMIT)),
+                    has_more=len(runs) > DEFAULT_LIMIT,
+                    last_at=datetime.datetime.fromtimestamp(last[function_id] / 1000, datetime.UTC),
+                )
+                for function_id, runs in runs_by_function.items()
+            }
+        )
+        counts.is_complete = not scan.cut_after
+        return counts
 
     def failures_since(self, since: datetime.datetime) -> list[IndexEntry]:
         """Return the failed invocations that pods have reported since a time, newest first."""
-        keys = islice(self._keys(record.ROOTS[0], record.LATEST, ""), MAX_SCANNED)
+        keys = islice(self._objects.keys(record.ROOTS[0] + record.LATEST), MAX_SCANNED)
         oldest = milliseconds(since)
         recent = takewhile(lambda index_entry: index_entry.at_ms >= oldest, map(IndexEntry.of, keys))
         return [index_entry for index_entry in recent if index_entry.calls > 0]
@@ -366,23 +388,26 @@ class RunStore:
         """Release threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
 
-    def _latest_entries(self, query: Query) -> Iterator[IndexEntry]:
-        """Yield each run once, by its latest entry."""
-        seen = set[str]()
-        for index_entry in map(IndexEntry.of, self._merged_keys(_list_prefix(query), query.after)):
-            is_selected = index_entry.function.matches(query.third_party_id, query.parser_id)
-            if is_selected and index_entry.run_id not in seen:
-                seen.add(index_entry.run_id)
-                yield index_entry
+    def _scan(self, query: Query) -> Scan:
+        """Return the names in a query's index, merged in order across all kinds of runs."""
+        prefix = _list_prefix(query)
+        names = (
+            index.read(self._objects, query.third_party_id, query.after)
+            if prefix == record.LATEST
+            else read_names(self._objects, root + prefix, query.after)
+            for root, index in record.INDEXES.items()
+        )
+        return Scan(heapq.merge(*names))
 
-    def _merged_keys(self, prefix: str, after: str = "") -> Iterator[str]:
-        """Yield the keys of a list without their roots, merged in order across all kinds of runs."""
-        return islice(heapq.merge(*(self._keys(root, prefix, after) for root in record.ROOTS)), MAX_SCANNED)
 
-    def _keys(self, root: str, prefix: str, after: str) -> Iterator[str]:
-        """Yield keys of one kind of runs, without their root."""
-        keys = self._objects.keys(root + prefix, root + prefix + after if after else "")
-        return (key.removeprefix(root) for key in keys)
+def _latest_entries(keys: Iterable[str], query: Query) -> Iterator[IndexEntry]:
+    """Yield each run of a query once, by its latest entry."""
+    seen = set[str]()
+    for index_entry in map(IndexEntry.of, keys):
+        is_selected = index_entry.function.matches(query.third_party_id, query.parser_id)
+        if is_selected and index_entry.run_id not in seen:
+            seen.add(index_entry.run_id)
+            yield index_entry
 
 
 def _entry_objects(entry: Entry) -> Iterator[tuple[str, bytes]]:
@@ -398,6 +423,12 @@ def _list_prefix(query: Query) -> str:
     return record.LATEST
 
 
+class _CachedCounts(NamedTuple):
+    counts: FailureCounts
+    at: float
+    write_count: int
+
+
 class Runs:
     """Async access to runs. Methods raise DependencyUnavailable or Saturated.
 
@@ -408,9 +439,8 @@ class Runs:
         self._system = system
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read", system=system)
-        self._failures: Mapping[FunctionId, Failures] = {}
-        self._counted = float("-inf"), 0
-        """The time of the last count, and `RunStore.write_count` at that time."""
+        self._counts: dict[str, _CachedCounts] = {}
+        """Cached failures by tenant. Those of all tenants have an empty key."""
         self._failed_runs_cache: dict[Failures, tuple[float, tuple[Run, ...]]] = {}
         """Cached runs for lists, with their expiry times."""
 
@@ -449,14 +479,32 @@ class Runs:
         self._failed_runs_cache = {}
         return count
 
-    async def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
-        """Return the last day's failures of one function, or of all (cached for a few seconds)."""
-        if function:
-            return await self._readers.run(lambda: self._store.failures(function), requester())
-        (at, added), now = self._counted, (self._system.monotonic(), self._store.write_count)
-        if now[0] - at > (COUNT_CACHE_SECONDS if now[1] == added else _MIN_CACHE_SECONDS):
-            self._failures, self._counted = await self._readers.run(self._store.failures, requester()), now
-        return self._failures
+    async def failures(self, function: FunctionId) -> Failures | None:
+        """Return the last day's failures of a function."""
+        return await self._readers.run(lambda: self._store.failures(function).get(function), requester())
+
+    async def failures_of(self, functions: Iterable[FunctionId]) -> Mapping[FunctionId, Failures]:
+        """Return the last day's failures of at least these functions. They are cached for a few seconds."""
+        shared = await self._count("", self._store.failures)
+        if shared.is_complete:
+            return shared
+        failures = dict(shared)
+        for tenant in dict.fromkeys(stages.owner_of(function.third_party_id) for function in functions):
+            failures |= await self._count(tenant, partial(self._store.tenant_failures, tenant))
+        return failures
+
+    async def _count(self, tenant: str, read: Callable[[], FailureCounts]) -> FailureCounts:
+        now, write_count = self._system.monotonic(), self._store.write_count
+        self._counts = {
+            name: cached for name, cached in self._counts.items() if now - cached.at <= COUNT_CACHE_SECONDS
+        }
+        cached = self._counts.get(tenant)
+        # An incomplete count is the most expensive one, and repeating it sooner would not make it exact.
+        is_outdated = cached and cached.counts.is_complete and cached.write_count != write_count
+        if cached is None or (is_outdated and now - cached.at > _MIN_CACHE_SECONDS):
+            cached = _CachedCounts(await self._readers.run(read, requester()), now, write_count)
+            self._counts[tenant] = cached
+        return cached.counts
 
     async def failed(self, failures: Failures | None, *, fresh: bool = False) -> tuple[Run, ...]:
         """Return the latest runs of these failures. They may be cached unless `fresh` is set."""

@@ -17,11 +17,12 @@ def list_builds(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         name = args.name and service.qualify_name(args.name)
         filters = {**service.select_functions(name), "correlation_id": args.correlation}
-        builds = service.get("/builds", **filters, limit=args.limit)["builds"]
-        if not name and not all(map(service.is_in_stage, builds)):
+        page = service.get("/builds", **filters, limit=args.limit)
+        if not name and not all(map(service.is_in_stage, page["builds"])):
             # A control plane without stages rejects the parameter, so it is sent only if it matters.
             filters["stage"] = listed_stage(service.settings) or stages.PRODUCTION
-            builds = service.get("/builds", **filters, limit=args.limit)["builds"]
+            page = service.get("/builds", **filters, limit=args.limit)
+    builds = page["builds"]
     rows = [
         (
             build["build_id"],
@@ -35,7 +36,9 @@ def list_builds(args: Namespace, output: Output) -> None:
     ]
     text = table(("BUILD", "FUNCTION", "STATUS", "DURATION", "REQUESTED", "MESSAGE"), rows)
     output.result(builds, text, [build["build_id"] for build in builds])
-    if not rows:
+    if page.get("complete") is False:
+        output.info("the search stopped after about 10,000 builds; older builds are not listed")
+    elif not rows:
         command = f"deploy {folder_of(name)}" if name else "init hello && kn-lambda deploy hello"
         hint = f"no builds found; to start one: kn-lambda {command}"
         output.info(

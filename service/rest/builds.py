@@ -64,12 +64,13 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         filters: dict[str, Any] = parameters.validate(request.query_params, _PARAMETERS)
         filters["third_party_id"] = select_tenant(request, filters.get("third_party_id", ""))
         query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
-        builds = await automation.builds.list(query)
+        page = await automation.builds.list(query)
         return JSONResponse(
             {
                 "success": True,
-                "builds": [_summarize(build) for build in builds],
-                "count": len(builds),
+                "builds": [_summarize(build) for build in page.builds],
+                "count": len(page.builds),
+                "complete": page.is_complete,
                 "limit": query.limit,
                 "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
                 "duration": round(time.monotonic() - started_at, 6),
@@ -128,9 +129,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def search(request: Request) -> Response:
         name, value = _parse_search(request.query_params)
-        evidence = automation.provenance
-        matches = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
-        chains = [chain for chain in matches if request.state.holder.may_access(chain["third_party_id"])]
+        find = automation.provenance.by_digest if name == "digest" else automation.provenance.by_event
+        chains = await find(value, request.state.holder.tenant)
         return JSONResponse({"revisions": [dict(chain) for chain in chains], "count": len(chains)})
 
     async def attestation(request: Request) -> Response:

@@ -4,6 +4,7 @@ import datetime
 import html
 import re
 import threading
+from functools import partial
 
 import pytest
 
@@ -40,7 +41,7 @@ class Interfaces:
         )
 
     async def wait_for_pending_callback(self, is_pending):
-        find_pending = self.world.automation.durable_runs.awaiting_callback
+        find_pending = partial(self.world.automation.durable_runs.awaiting_callback, "")
         await eventually_async(find_pending, until=lambda runs: bool(runs) == is_pending)
 
 
@@ -168,7 +169,7 @@ async def test_stale_ended_runs_do_not_hide_pending_callback(places):
         open_runs.set_awaiting_callback(REFUNDS, stale_run, asks=True)
 
     assert "a run is waiting for a callback" in await places.cli_output("ls")
-    assert open_runs.awaiting_callback() == {REFUNDS: [run]}
+    assert open_runs.awaiting_callback("", 10) == {REFUNDS: [run]}
 
 
 async def test_unschedulable_job_is_waiting_in_all_interfaces(places):

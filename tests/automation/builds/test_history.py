@@ -27,7 +27,7 @@ KILLED = {"message": "killed", "exit_code": 137}
 
 
 async def list_builds(world, **query):
-    builds = await world.automation.builds.list(Query(**query))
+    builds = (await world.automation.builds.list(Query(**query))).builds
     return [f"{build.function} {build.status}" for build in builds]
 
 
@@ -90,7 +90,7 @@ async def test_lists_are_sorted_and_filtered(world):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         world.start("both", function=function, build_id="b1")
-    assert [entry.status for entry in world.archive.index()] == [None, None, "failed"]
+    assert [entry.status for entry in archive.parse_index(world.archive.scan())] == [None, None, "failed"]
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await list_builds(world), reads.call_count) == ([third, second, first], 2)

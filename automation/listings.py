@@ -1,0 +1,90 @@
+"""Reads indexes in a bucket so that one tenant's keys cannot push another tenant's out of a list."""
+
+import heapq
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import groupby, islice
+from typing import Final
+
+from automation.ports import ObjectStore
+from components import stages
+
+MAX_SCANNED: Final = 5000
+"""Maximum number of keys that one list or count reads from an index."""
+
+
+class Scan:
+    """Iterates over the first `limit` names, and remembers whether there were more."""
+
+    def __init__(self, names: Iterable[str], limit: int = MAX_SCANNED) -> None:
+        self._names = iter(names)
+        self._limit = limit
+        self.cut_after = ""
+        """The last name, once the iteration has stopped at the limit."""
+
+    def __iter__(self) -> Iterator[str]:
+        name = ""
+        for name in islice(self._names, self._limit):
+            yield name
+        if next(self._names, None) is not None:
+            self.cut_after = name
+
+
+@dataclass(frozen=True)
+class TimeIndex:
+    """Empty objects with names of the form `{reverse time}/{tenant ID}/…`, which are listed newest first.
+
+    Each name is stored twice: in a folder for all tenants, and in a folder of its tenant, which includes the
+    tenant's stages.
+    """
+
+    shared: str
+    by_tenant: str
+    limit: int = MAX_SCANNED
+
+    def keys_for(self, name: str) -> tuple[str, str]:
+        """Return the keys under which a name is stored."""
+        return self.shared + name, f"{self.tenant_folder(_owner_of(name))}{name}"
+
+    def tenant_folder(self, tenant: str) -> str:
+        """Return the folder of a tenant."""
+        return f"{self.by_tenant}{tenant}/"
+
+    def read(self, objects: ObjectStore, scope: str, after: str = "") -> Iterator[str]:
+        """Yield the names of all tenants, or of the tenant of a scope, that follow the name `after`."""
+        tenant, shared = stages.owner_of(scope), read_names(objects, self.shared, after)
+        if not tenant:
+            return shared
+        # Earlier releases write only to the shared folder.
+        earlier = (name for name in islice(shared, self.limit) if _owner_of(name) == tenant)
+        merged = heapq.merge(read_names(objects, self.tenant_folder(tenant), after), earlier)
+        return (name for name, _ in groupby(merged))
+
+
+def read_names(objects: ObjectStore, folder: str, after: str = "") -> Iterator[str]:
+    """Yield the keys in a folder, without the folder, that follow the name `after`."""
+    return (key.removeprefix(folder) for key in objects.keys(folder, folder + after if after else ""))
+
+
+def tenant_prefixes(folder: str, scope: str) -> tuple[str, ...]:
+    """Return the prefixes of a scope's tenant in a folder whose names start with `{tenant ID}/`."""
+    tenant = stages.owner_of(scope)
+    return (f"{folder}{tenant}{stages.SEPARATOR}", f"{folder}{tenant}/") if tenant else (folder,)
+
+
+def first_keys_per_folder(objects: ObjectStore, prefix: str, limit: int) -> Iterator[str]:
+    """Yield the first `limit` keys of each innermost folder. Skipping the others takes one request."""
+    after = ""
+    while True:
+        for folder, keys in groupby(objects.keys(prefix, after), lambda key: key.rpartition("/")[0]):
+            first = list(islice(keys, limit + 1))
+            yield from first[:limit]
+            if len(first) > limit:
+                after = f"{folder}/~"  # sorts after every key in the folder
+                break
+        else:
+            return
+
+
+def _owner_of(name: str) -> str:
+    return stages.owner_of(name.partition("/")[2].partition("/")[0])
