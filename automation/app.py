@@ -27,7 +27,6 @@ from automation.calls import delayed_events
 from automation.calls.custom_events import CustomEventRouter, contains_events
 from automation.calls.event_sources import EventSenders
 from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations, require_deployment
-from automation.calls.job_runs import JobRuns
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
 from automation.calls.state_cache import InvocationStateCache
 from automation.calls.statistics import InvocationStatistics
@@ -137,7 +136,7 @@ class Automation:
         stored_logs = None if deps.collected_logs else BucketLogStore(deps.objects, system)
         log_store = deps.collected_logs or BucketLogStore(deps.objects, system)
         self.builds = BuildQueries(deps.archive, deps.build_logs, self.state, system=system)
-        self.code = CodeArchive(deps.store, self.state, settings, system)
+        self.code = CodeArchive(deps.store, deps.storage_quota, self.state, settings, system)
         self.process_exits = ProcessExits(deps.pod_logs.pods, system)
         self.correlated_logs = CorrelatedLogs(deps.pod_logs, log_store, deps.function_list, system)
         self.provenance = ProvenanceQueries(deps.objects, self.state, system)
@@ -230,7 +229,7 @@ class Automation:
             system=system,
         )
         self._signed_calls = SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system)
-        self.job_runs = JobRuns(deps.jobs, deps.runs, self.state, settings, clock)
+        self.job_runs = deps.job_runs
         self.observations = LiveStatus(
             settings=settings,
             stacks=deps.stacks,
@@ -570,7 +569,8 @@ class Automation:
 
     async def read_tenant_usage(self, tenant: str) -> Mapping[str, Counter[str]]:
         """Return what a tenant, or each tenant, uses of its quotas. Raises PlatformError."""
-        sources = self.deps.function_list, self.deps.build_queue, self.job_runs, self.deps.objects
+        deps = self.deps
+        sources = deps.quotas, deps.storage_quota, deps.build_queue, deps.job_runs, deps.objects
         return await self._readers.run(lambda: tenant_usage.read_usage(tenant, *sources), requester())
 
     async def list_invocations(self, query: run_list.Query, invocation_filter: RunFilter) -> run_list.Page:

@@ -263,7 +263,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system
     )
     starter = BuildStarter(deps.builds, deps.build_queue, automation.admit_build, clock)
-    cluster = deps.jobs, deps.runs, automation.state, automation.job_runs.limits
+    cluster = deps.jobs, deps.runs, automation.state, automation.job_runs.limits, deps.quotas
     jobs = JobRunWatcher(*cluster, deps.task_cursor(RUNS), clock)
     trials = create_replay_test_watcher(deps, automation.end_trial)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS

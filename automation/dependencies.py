@@ -18,7 +18,7 @@ from automation.builds.queue import BuildQueueReader, BuildSlots
 from automation.builds.revision_code import RevisionCodeStore
 from automation.calls.custom_events import DeadLetterSink
 from automation.calls.invoker import FunctionClient
-from automation.calls.job_runs import JobCluster
+from automation.calls.job_runs import JobCluster, JobRuns
 from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import StatisticsSource
 from automation.calls.subscribers import SubscriptionSource
@@ -49,6 +49,7 @@ from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
 from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.storage import StorageQuota
 from automation.renewals import Renewals
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
@@ -179,6 +180,8 @@ class Dependencies:
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
         self.stage_expiries = Expiries(objects, system)
         self.quotas = TenantQuotas(settings, reserved, self.stage_expiries, self.function_list, system)
+        self.storage_quota = StorageQuota(settings, self.store, self.function_list, self.quotas)
+        self.job_runs = JobRuns(self.jobs, self.runs, self.state, settings, self.quotas, clock)
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),
             ProvenanceRecorder(self.archive, self.build_logs, settings, system),

@@ -85,6 +85,8 @@ from automation.ports import (
     StackMoved,
 )
 from automation.quotas.enforcement import Usage
+from automation.quotas.jobs import read_running_jobs
+from automation.quotas.reservations import Amounts
 from automation.settings import AutomationSettings
 from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
@@ -139,6 +141,8 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
         usage = cleanup.enter_context(_reserve_quota(before, decision.state, event, deps))
+        if context and _starts_new_build(before, decision):
+            cleanup.enter_context(_reserve_storage(before, context, event, deps))
         is_first_write = not (record.is_known or meta.dry_run) and decision.state != before
         if is_first_write and not deps.names.claim(before.function):
             raise StackMoved(f"the name {before.function.name} was claimed concurrently by another function")
@@ -255,19 +259,33 @@ def _reserve_quota(
     before: FunctionState, after: FunctionState, event: FunctionEvent, deps: Dependencies
 ) -> contextlib.AbstractContextManager[Mapping[Quota, Usage]]:
     """Reserve the quota that the function's next state needs. See `TenantQuotas.reserve`."""
+    tenant = before.function.owner
 
-    def read_usage() -> dict[FunctionId, dict[str, int]]:
-        entries = deps.function_list.summaries(before.function.owner)
-        return {
-            FunctionId(entry["third_party_id"], entry["parser_id"]): quota_usage.from_list_entry(entry)
-            for entry in entries
-        }
+    def read_usage() -> dict[FunctionId, Amounts]:
+        counts_jobs = deps.quotas.limits(tenant, (Quota.CPU, Quota.MEMORY))
+        jobs = read_running_jobs(deps.job_runs.queue(), tenant) if counts_jobs else {}
+        return deps.quotas.read_functions(tenant) | jobs
 
     used, requested = quota_usage.usage_of(before), quota_usage.usage_of(after)
-    has_ttl = isinstance(event, FunctionDeploy) and event.ttl_seconds is not None
     return deps.quotas.reserve(
-        before.function, used, requested, read_usage, dry_run=event.meta.dry_run, has_ttl=has_ttl
+        before.function, used, requested, read_usage, dry_run=event.meta.dry_run, has_ttl=_has_ttl(event)
     )
+
+
+def _reserve_storage(
+    before: FunctionState, context: PreparedContext, event: FunctionEvent, deps: Dependencies
+) -> contextlib.AbstractContextManager[None]:
+    """Reserve room for a build's context. A full quota never prevents the rebuild of a revision."""
+    if context.build.content_hash in before.content_hashes:
+        return contextlib.nullcontext()
+    key, dry_run = context.build.context_key, event.meta.dry_run
+    return deps.storage_quota.reserve(
+        before.function, key, context.archive, dry_run=dry_run, has_ttl=_has_ttl(event)
+    )
+
+
+def _has_ttl(event: FunctionEvent) -> bool:
+    return isinstance(event, FunctionDeploy) and event.ttl_seconds is not None
 
 
 def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:

@@ -164,6 +164,12 @@ class SourceStore(Protocol):
     def keys(self, folder: ObjectLocation) -> list[str]:
         """Return the keys in a folder, whose key ends in `/`. Raises DependencyUnavailable."""
 
+    def sizes(self, prefix: ObjectLocation) -> dict[str, int]:
+        """Return the size in bytes of each object with a prefix, by key. Raises DependencyUnavailable."""
+
+    def context_sizes(self, tenant: str) -> dict[str, int]:
+        """Like `sizes`, for what `put_context` has stored for a tenant and its stages, or for all tenants."""
+
     def remove(self, place: ObjectLocation) -> None:
         """Remove an object. A missing object is not an error. Raises DependencyUnavailable."""
 

@@ -69,6 +69,10 @@ _INVALID_CHARACTERS: Final = re.compile(r"[^a-z0-9]+")
 EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
 
+CONTEXTS: Final = "build-context/"
+CONTEXT_SIZES: Final = f"{CONTEXTS}_sizes/"
+"""Prefix of the empty objects that index uploads and contexts by tenant. No function has this name."""
+
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
 NAME_CLAIMS: Final = "names/"
@@ -310,7 +314,12 @@ def context_folder(third_party_id: str, parser_id: str) -> str:
     It includes the tenant, because two tenants may use the same code, and deleting one function must keep the
     other's contexts.
     """
-    return f"build-context/{parser_id}/{third_party_id}/"
+    return f"{CONTEXTS}{parser_id}/{third_party_id}/"
+
+
+def tenant_of_context(key: str) -> str:
+    """Return the tenant ID in the key of an upload or a build context."""
+    return key.split("/")[2]
 
 
 def revision_code_folder(stack: str) -> str:

@@ -22,6 +22,7 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `build-context/{parser}/{tenant}/{content hash}/context.tar.gz`: a build context. Also deleted with the
   function.
 - `build-context/{parser}/{tenant}/code/{SHA-256}`: code that was uploaded over REST for a build.
+- `build-context/_sizes/{tenant}/{key}/{bytes}`: an empty object for each of both, for the storage quota.
 - `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents.
 - `builds/index/{time}/{tenant}/{parser}/{build}/{job}/{status}`: empty index objects. The time counts down,
   so a listing starts with the newest build. A listing reads at most 20,000 keys, about 10,000 builds.

@@ -1,8 +1,7 @@
 """Compares the permanent resource requests of an environment with the free capacity of the nodes."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
-from decimal import Decimal
 from typing import Final
 
 from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
@@ -17,6 +16,7 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import read_service_variable
 from doctor.operators import list_absent
+from kn_common.kubernetes_client.pod_resources import parse_quantity, pod_request
 from kn_common.kubernetes_client.rest import NotFound
 
 SUBJECT: Final = "room"
@@ -137,29 +137,12 @@ def _build_requests(manifests: Sequence[Manifest]) -> Resources:
 
 def _requests(pod: Manifest) -> Resources:
     """Return what the scheduler reserves for a pod spec: the peak of its requests, and its overhead."""
-    running, phases = ZERO, []
-    for container in pod.get("initContainers") or ():
-        phases.append(running + _container_requests(container))
-        if container.get("restartPolicy") == "Always":
-            running = phases[-1]
-    phases.append(sum(map(_container_requests, pod["containers"]), running))
-    overhead = _parse_resources(pod.get("overhead") or {})
-    return Resources(
-        max(phase.cores for phase in phases) + overhead.cores,
-        max(phase.gib for phase in phases) + overhead.gib,
-    )
-
-
-def _container_requests(container: Manifest) -> Resources:
-    return _parse_resources((container.get("resources") or {}).get("requests") or {})
+    return Resources(pod_request(pod, "cpu"), pod_request(pod, "memory") / _GIB)
 
 
 def _parse_resources(quantities: Mapping[str, str]) -> Resources:
-    from kubernetes.utils.quantity import parse_quantity  # Imported lazily: it takes 0.2 s.
-
-    parse: Callable[[str], Decimal] = parse_quantity
-    cores, memory = (float(parse(quantities.get(name, "0"))) for name in ("cpu", "memory"))
-    return Resources(cores, memory / _GIB, int(parse(quantities.get("pods", "1"))))
+    cores, memory = (parse_quantity(quantities.get(name, "0")) for name in ("cpu", "memory"))
+    return Resources(cores, memory / _GIB, int(parse_quantity(quantities.get("pods", "1"))))
 
 
 def free_capacity(cluster: Cluster, environment: Sequence[Manifest]) -> dict[str, Resources]:

@@ -1841,6 +1841,8 @@ components:
               deceivable: *deceivable
               secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
               max_instances: {type: integer, minimum: 1, description: The maximum number of replicas. Absent for a deleted function.}
+              max_cpu_millicores: {type: integer, minimum: 1, description: The CPU requests of that many replicas.}
+              max_memory_mib: {type: integer, minimum: 1, description: The memory requests of that many replicas.}
               public_instances: {type: integer, minimum: 1, description: 'For a public function, the maximum number of replicas that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
               failed_calls: {type: integer, minimum: 0, description: 'Failed invocations in the last day, excluding those that eventually succeeded or never reached the handler.'}
@@ -2217,7 +2219,7 @@ components:
               quotas:
                 type: object
                 description: Each quota, by its name in the stack key `tenantQuotas`.
-                required: [functions, instances, publicInstances, builds, jobs, eventsPerSecond, secrets, tokens]
+                required: [functions, instances, publicInstances, builds, jobs, eventsPerSecond, secrets, tokens, cpuMillicores, memoryMib, storageMib, stages]
                 additionalProperties:
                   type: object
                   required: [used, limit]

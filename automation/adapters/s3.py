@@ -24,6 +24,7 @@ from automation.settings import AutomationSettings
 from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
+from components import naming, stages
 from components.naming import (
     AUDIT_EVENTS,
     DURABLE_RUNS,
@@ -141,9 +142,11 @@ class S3Store:
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
         with translate_errors(f"s3://{self._context_bucket}/{key}", ours=True):
-            is_small = archive.seek(0, io.SEEK_END) <= CHUNK_BYTES
+            size = archive.seek(0, io.SEEK_END)
             archive.seek(0)
-            body = archive.read() if is_small else archive
+            if folder := _size_folder(key):  # First, so that no stored object is missing from the index.
+                self._s3.put(self._context_bucket, f"{folder}{size}", b"", "text/plain")
+            body = archive.read() if size <= CHUNK_BYTES else archive
             self._s3.put(self._context_bucket, key, body, "application/gzip")
 
     def copy(self, source: ObjectLocation, target: ObjectLocation) -> bool:
@@ -152,16 +155,30 @@ class S3Store:
             return self._s3.copy((source.bucket, source.key), (target.bucket, target.key))
 
     def keys(self, folder: ObjectLocation) -> list[str]:
-        with translate_errors(f"s3://{folder.bucket}/{folder.key}", ours=True):
-            pages = self._s3.pages(folder.bucket, folder.key)
-            return [item["Key"] for page in pages for item in page.get("Contents", ())]
+        return list(self.sizes(folder))
+
+    def sizes(self, prefix: ObjectLocation) -> dict[str, int]:
+        with translate_errors(f"s3://{prefix.bucket}/{prefix.key}", ours=True):
+            pages = self._s3.pages(prefix.bucket, prefix.key)
+            return {item["Key"]: item["Size"] for page in pages for item in page.get("Contents", ())}
+
+    def context_sizes(self, tenant: str) -> dict[str, int]:
+        sizes = {}
+        for entry in self.keys(self._in_context_bucket(naming.CONTEXT_SIZES + tenant)):
+            tenant_id, *key, size = entry.removeprefix(naming.CONTEXT_SIZES).split("/")
+            if stages.includes(tenant, tenant_id):
+                sizes["/".join(key)] = int(size)
+        return sizes
 
     def remove(self, place: ObjectLocation) -> None:
         with translate_errors(f"s3://{place.bucket}/{place.key}", ours=True):
             self._s3.delete(place.bucket, place.key)
 
     def remove_context(self, key: str) -> None:
-        self.remove(ObjectLocation(bucket=self._context_bucket, key=key))
+        self.remove(self._in_context_bucket(key))
+        if folder := _size_folder(key):
+            for entry in self.keys(self._in_context_bucket(folder)):
+                self.remove(self._in_context_bucket(entry))
 
     def check(self) -> None:
         with translate_errors(f"s3://{self._context_bucket}", ours=True):
@@ -171,6 +188,9 @@ class S3Store:
         """Close all connections after the reads in progress finish."""
         self._threads.shutdown(cancel_futures=True)
         self._s3.client.close()
+
+    def _in_context_bucket(self, key: str) -> ObjectLocation:
+        return ObjectLocation(bucket=self._context_bucket, key=key)
 
     def _read_members(self, bucket: str, members: Sequence[Member]) -> Iterator[Iterable[bytes]]:
         """See code.Opener."""
@@ -234,6 +254,16 @@ class S3Store:
                     "ignored directories such as node_modules"
                 )
         return members
+
+
+def _size_folder(key: str) -> str:
+    """Return the folder with the index entry of an upload or a context. Empty for any other key.
+
+    Their keys begin with the function's name, so a listing of them cannot select a tenant. The entry is
+    written with its object, and the same lifecycle rule deletes both.
+    """
+    is_context = key.startswith(naming.CONTEXTS)
+    return f"{naming.CONTEXT_SIZES}{naming.tenant_of_context(key)}/{key}/" if is_context else ""
 
 
 def _to_member(key: str, size: int, etag: str | None) -> Member:

@@ -10,6 +10,7 @@ from automation.errors import PlatformError, RevisionNotFound, SourceNotFound
 from automation.events.model import Event, FunctionId
 from automation.functions.state import FunctionState
 from automation.ports import ObjectLocation, SourceStore
+from automation.quotas.storage import StorageQuota
 from automation.requesters import requester
 from automation.settings import AutomationSettings
 from automation.source import build_context
@@ -140,11 +141,13 @@ class CodeArchive:
     def __init__(
         self,
         store: SourceStore,
+        quota: StorageQuota,
         find_state: Callable[[FunctionId], FunctionState],
         settings: AutomationSettings,
         system: System = REAL,
     ) -> None:
         self._store = store
+        self._quota = quota
         self._find_state = find_state
         self._settings = settings
         self.limit_bytes = settings.source_limits.archive_bytes
@@ -162,9 +165,14 @@ class CodeArchive:
         """Return whether an archive is stored."""
         return await self._readers.run(lambda: location.key in self._store.keys(location), requester())
 
-    async def put(self, location: ObjectLocation, archive: IO[bytes]) -> None:
-        """Store an archive atomically. Storing it again resets its expiry in the bucket."""
-        await self._readers.run(lambda: self._store.put_context(location.key, archive), requester())
+    async def put(self, function: FunctionId, location: ObjectLocation, archive: IO[bytes]) -> None:
+        """Store an archive atomically. Storing it again resets its expiry. Raises QuotaExceeded."""
+
+        def store() -> None:
+            with self._quota.reserve(function, location.key, archive):
+                self._store.put_context(location.key, archive)
+
+        await self._readers.run(store, requester())
 
     async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
         """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound."""

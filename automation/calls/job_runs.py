@@ -12,7 +12,6 @@ from automation.calls.messages import MIN_ERROR_STATUS, direct_request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.types import NEWER
 from automation.functions.admission import node_selector_problems
 from automation.functions.build_queue import BuildJob, BuildQueue
@@ -24,9 +23,12 @@ from automation.functions.pod_status import (
     scheduling_wait_message,
 )
 from automation.functions.program import function_args
+from automation.functions.quota_usage import usage_of_requests
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import FunctionState
 from automation.periodic_tasks import Isolated, TaskCursor, TaskLease
+from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.jobs import JobAdmission
 from automation.runs.record import (
     CANCELLED,
     FAILURE_RESPONSE,
@@ -48,6 +50,7 @@ from components.prices import CORE_HOUR, GIB_HOUR
 from components.settings import approval_rules
 from components.settings.tenant_placement import Workload
 from components.settings.tenant_quotas import Quota
+from kn_common.kubernetes_client.pod_resources import parse_quantity
 
 Json = Mapping[str, Any]
 
@@ -108,13 +111,17 @@ def cost_of(job: Json, end: datetime.datetime) -> float:
     if not start_time:
         return 0.0
     hours = (end - datetime.datetime.fromisoformat(start_time)).total_seconds() / 3600
+    cores, memory = map(parse_quantity, _requests_of(job))
+    return hours * (cores * CORE_HOUR + memory / 2**30 * GIB_HOUR)
+
+
+def _requests_of(job: Json) -> tuple[str, str]:
+    """Return the CPU and memory requests of the function's container."""
     sidecars = job["spec"]["template"]["spec"]["initContainers"]
     (requests,) = (
         container["resources"]["requests"] for container in sidecars if container["name"] == CONTAINER
     )
-    return hours * (
-        parse_cpu(requests["cpu"]) * CORE_HOUR + parse_memory(requests["memory"]) / 2**30 * GIB_HOUR
-    )
+    return requests["cpu"], requests["memory"]
 
 
 def _to_queue_entry(job: Json) -> BuildJob:
@@ -123,6 +130,7 @@ def _to_queue_entry(job: Json) -> BuildJob:
         function=FunctionId.from_labels(job),
         since=datetime.datetime.fromisoformat(job["metadata"]["annotations"][job_run.REQUESTED_AT]),
         waits=bool(job["spec"].get("suspend")),
+        amounts=usage_of_requests(*_requests_of(job)),
     )
 
 
@@ -147,12 +155,14 @@ class JobRuns:
         store: RunStore,
         find_state: Callable[[FunctionId], FunctionState],
         settings: AutomationSettings,
+        quotas: TenantQuotas,
         now: Callable[[], datetime.datetime],
     ) -> None:
         self._cluster = cluster
         self._store = store
         self._find_state = find_state
         self._settings = settings
+        self._quotas = quotas
         rules = approval_rules.parse(settings.gates.rules) if settings.gates.rules else ()
         self._demand_rules = [rule for rule in rules if rule.limits_demand]
         self._now = now
@@ -178,6 +188,7 @@ class JobRuns:
         if rejection := self.queue().rejection_reason(event.function.third_party_id):
             raise Saturated(rejection)
         limits = self._validated_limits(event, state.jobs)
+        self._quotas.require_job(event.function, usage_of_requests(limits.cpu, limits.memory))
         if event.meta.dry_run:
             return Reply(
                 status="planned", message=f"{event.function} would run as a Job", fields={"steps": []}
@@ -226,6 +237,7 @@ class JobRuns:
         state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
+        self._quotas.require_job(run.function, usage_of_requests(state.jobs.cpu, state.jobs.memory))
         number = run.attempts + 1
         while not self._create_job(state, message, state.jobs, number=number, by=by):
             number += 1  # a Job with this name exists, but its start was not recorded
@@ -350,6 +362,7 @@ class JobRunWatcher:
         store: RunStore,
         find_state: Callable[[FunctionId], FunctionState],
         limits: BuildLimits,
+        quotas: TenantQuotas,
         cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
     ) -> None:
@@ -357,6 +370,7 @@ class JobRunWatcher:
         self._store = store
         self._find_state = find_state
         self._limits = limits
+        self._quotas = quotas
         self._now = now
         self._lease = TaskLease(cursor, now, LEASE_DURATION)
 
@@ -369,7 +383,8 @@ class JobRunWatcher:
             if is_over(job, self._now()) and not should_stop():
                 with _isolated(job["metadata"]["name"]):
                     self._record_result(job)
-        for queued in run_queue(jobs.values(), self._limits).admissible():
+        queue = run_queue(jobs.values(), self._limits)
+        for queued in queue.admissible(admit=JobAdmission(self._quotas, queue).admit):
             if not should_stop():
                 with _isolated(queued.name):
                     self._start_job(jobs[queued.name])

@@ -13,8 +13,8 @@ A burst may exceed the limit of queued builds for 5 seconds. `GET /functions/…
 
 import datetime
 from collections import Counter, defaultdict, deque
-from collections.abc import Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
@@ -44,6 +44,8 @@ class BuildJob:
     since: datetime.datetime
     """Time when the build entered the queue."""
     waits: bool
+    amounts: Mapping[str, int] = field(default_factory=dict, compare=False)
+    """What the Job of a run uses of its tenant's CPU and memory quotas."""
 
     @property
     def rank(self) -> tuple[datetime.datetime, str]:
@@ -127,17 +129,21 @@ class BuildQueue:
             return f"the queue is full: {total_summary}; {counts}; retry later"
         return None
 
-    def admissible(self, skipped: Container[str] = ()) -> tuple[BuildJob, ...]:
-        """Return the queued builds that may start now, in order, except the Jobs in `skipped`."""
+    def admissible(
+        self, skipped: Container[str] = (), admit: Callable[[BuildJob], bool] = lambda _: True
+    ) -> tuple[BuildJob, ...]:
+        """Return the queued builds that may start now, in order, except the Jobs in `skipped`.
+
+        `admit` is called last for each of them. A build that it rejects leaves its place to the next.
+        """
         running = [job for job in self.jobs if not job.waits]
         admitted: list[BuildJob] = []
         for job in self.order:
             if not _is_below_limit(len(running), self.limits.running):
                 break
             competing = _count_competing(running, job.function.third_party_id)
-            if job.name not in skipped and _is_below_limit(
-                competing, self.limits.running_of(job.function.owner)
-            ):
+            has_place = _is_below_limit(competing, self.limits.running_of(job.function.owner))
+            if job.name not in skipped and has_place and admit(job):
                 running.append(job)
                 admitted.append(job)
         return tuple(admitted)

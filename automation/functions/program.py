@@ -305,7 +305,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
         stable_revision=stable_revision,
         **_scale_args(configuration),
-        **_resource_args(configuration),
+        **resource_args(configuration),
     )
 
 
@@ -423,7 +423,7 @@ def _scale_args(configuration: Configuration) -> dict[str, Any]:
     return {name: value for name, value in options.items() if value is not None}
 
 
-def _resource_args(configuration: Configuration) -> dict[str, Any]:
+def resource_args(configuration: Configuration) -> dict[str, Any]:
     """Return the resource requests and limits. A default request is capped at the configured limit."""
     cpu, memory = FunctionArgs.requests
     limits = FunctionArgs.limits

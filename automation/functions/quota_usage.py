@@ -1,14 +1,24 @@
 """What a function uses of its tenant's quotas."""
 
+import math
 from collections.abc import Mapping
 from typing import Any, Final
 
+from automation.events.configuration import Configuration
+from automation.functions.program import resource_args
 from automation.functions.state import FunctionState
+from components import stages
 from components.manifests.function import FunctionArgs
-from components.settings.tenant_quotas import Quota
+from components.settings.tenant_quotas import MIB, Quota
+from kn_common.kubernetes_client.pod_resources import parse_quantity
 
 PUBLIC_INSTANCES_FIELD: Final = "public_instances"
-_LIST_FIELDS: Final = {Quota.INSTANCES: "max_instances", Quota.PUBLIC_INSTANCES: PUBLIC_INSTANCES_FIELD}
+_LIST_FIELDS: Final = {
+    Quota.INSTANCES: "max_instances",
+    Quota.PUBLIC_INSTANCES: PUBLIC_INSTANCES_FIELD,
+    Quota.CPU: "max_cpu_millicores",
+    Quota.MEMORY: "max_memory_mib",
+}
 """The fields of a function's list entry that report its usage."""
 
 
@@ -20,14 +30,16 @@ def usage_of(state: FunctionState) -> dict[str, int]:
     tested = state.trial.candidate if state.trial and state.trial.is_running else None
     deployments = (state.deployment, state.serving, tested)
     running = [deployment.configuration for deployment in deployments if deployment]
-    scales = [
-        (configuration.max_scale or FunctionArgs.max_scale, configuration.public)
-        for configuration in (state.configuration, *running)
-    ]
+    peaks = [_usage_at_max_scale(configuration) for configuration in (state.configuration, *running)]
+    usage = {quota.value: max(peak[quota] for peak in peaks) for quota in _LIST_FIELDS}
+    return usage | _count_function(state.function.third_party_id)
+
+
+def usage_of_requests(cpu: str, memory: str, count: int = 1) -> dict[str, int]:
+    """Return the usage of containers that request these Kubernetes quantities."""
     return {
-        Quota.FUNCTIONS: 1,
-        Quota.INSTANCES: max(scale for scale, _ in scales),
-        Quota.PUBLIC_INSTANCES: max(scale if public else 0 for scale, public in scales),
+        Quota.CPU: count * round(1000 * parse_quantity(cpu)),
+        Quota.MEMORY: count * math.ceil(parse_quantity(memory) / MIB),
     }
 
 
@@ -40,4 +52,18 @@ def to_list_fields(state: FunctionState) -> dict[str, int]:
 def from_list_entry(entry: Mapping[str, Any]) -> dict[str, int]:
     """Return the usage that a function's list entry reports."""
     usage: dict[str, int] = {quota: entry[field] for quota, field in _LIST_FIELDS.items() if field in entry}
-    return {Quota.FUNCTIONS: 1, **usage} if usage else {}
+    return usage | _count_function(entry["third_party_id"]) if usage else {}
+
+
+def _usage_at_max_scale(configuration: Configuration) -> dict[str, int]:
+    scale = configuration.max_scale or FunctionArgs.max_scale
+    cpu, memory = resource_args(configuration)["requests"]
+    return {
+        Quota.INSTANCES: scale,
+        Quota.PUBLIC_INSTANCES: scale if configuration.public else 0,
+        **usage_of_requests(cpu, memory, scale),
+    }
+
+
+def _count_function(tenant_id: str) -> dict[str, int]:
+    return {Quota.FUNCTIONS: 1, Quota.STAGES: 1 if stages.stage_of(tenant_id) else 0}

@@ -10,7 +10,7 @@ next to each other, so previews never block them.
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 
 from automation.errors import StackBusy
@@ -61,6 +61,22 @@ class TenantQuotas:
         """Return a tenant's limit, or None if it has none."""
         return self._settings.quota_of(tenant, quota)
 
+    def limits(self, tenant: str, quotas: Iterable[str]) -> dict[Quota, int]:
+        """Return a tenant's limits for those of the quotas that have one."""
+        limits = {quota: self.limit(tenant, quota) for quota in map(Quota, quotas)}
+        return {quota: limit for quota, limit in limits.items() if limit is not None}
+
+    def read_functions(self, tenant: str) -> dict[FunctionId, Amounts]:
+        """Return the recorded usage of the functions of a tenant, or of all. Raises PlatformError."""
+        return {
+            FunctionId(entry["third_party_id"], entry["parser_id"]): quota_usage.from_list_entry(entry)
+            for entry in self._functions.summaries(tenant)
+        }
+
+    def read_previews(self, tenant: str) -> set[str]:
+        """Return the tenant IDs of a tenant's temporary stages. Raises PlatformError."""
+        return set(self._expiries.read_all(tenant))
+
     @contextlib.contextmanager
     def reserve(
         self,
@@ -78,7 +94,7 @@ class TenantQuotas:
         if the result depends on changes that are still in progress. `has_ttl` means that the change makes
         its stage temporary.
         """
-        tenant = function.owner
+        tenant, stage = function.owner, function.stage
         increased = [
             quota
             for quota in Quota
@@ -98,14 +114,14 @@ class TenantQuotas:
                     for name, amounts in recorded.items()
                     if name != function and name.third_party_id not in ignored
                 }
-                by_stage = Counter[str]()
-                for name, amount in others.items():
-                    by_stage[name.stage] += amount
-                self._require(function.third_party_id, quota, after[quota], by_stage)
+                if quota is Quota.STAGES and any(others[name] for name in others if name.stage == stage):
+                    continue  # The stage exists already.
+                self._require(function.third_party_id, quota, after[quota], _by_stage(quota, others, stage))
                 for reservation in ahead:
                     if (name := reservation.function) != function and name.third_party_id not in ignored:
                         others[name] = max(others.get(name, 0), reservation.amounts.get(quota, 0))
-                usage[quota] = Usage(after[quota] + sum(others.values()), self.limit(tenant, quota))
+                used = after[quota] + _by_stage(quota, others, stage).total()
+                usage[quota] = Usage(used, self.limit(tenant, quota))
             for quota, expected in usage.items():
                 if expected.limit is not None and expected.used > expected.limit:
                     raise StackBusy(
@@ -117,6 +133,12 @@ class TenantQuotas:
     def require(self, tenant: str, quota: Quota, requested: int, others: int) -> None:
         """Raise QuotaExceeded if a request does not fit next to the tenant's other usage."""
         self._require(tenant, quota, requested, Counter({"": others}))
+
+    def require_job(self, function: FunctionId, amounts: Amounts) -> None:
+        """Raise QuotaExceeded if a Job would not fit even after the tenant's other Jobs have ended."""
+        job = FunctionId(function.third_party_id, "_job")
+        with self.reserve(job, {}, amounts, lambda: self.read_functions(function.owner), dry_run=True):
+            pass
 
     def count_rejection(self, quota: Quota) -> None:
         """Count a request that a quota has rejected."""
@@ -136,9 +158,20 @@ class TenantQuotas:
         candidates = {tenant_id for tenant_id in in_use if stages.stage_of(tenant_id)}
         if not candidates:
             return set()
-        previews = set(self._expiries.read_all(function.owner))
-        if Quota.SECRETS in quotas:  # A preview gets its secrets before the deployment that sets its expiry.
-            entries = self._functions.summaries(function.owner)
-            deployed = {entry["third_party_id"] for entry in entries if quota_usage.from_list_entry(entry)}
+        previews = self.read_previews(function.owner)
+        # A preview gets its secrets and uploads before the deployment that sets its expiry.
+        if Quota.SECRETS in quotas or Quota.STORAGE in quotas:
+            functions = self.read_functions(function.owner)
+            deployed = {name.third_party_id for name, amounts in functions.items() if amounts}
             previews |= {*candidates, function.third_party_id} - deployed - {function.owner}
         return set() if function.third_party_id in previews else previews
+
+
+def _by_stage(quota: Quota, amounts: Mapping[FunctionId, int], own_stage: str) -> Counter[str]:
+    """Sum the other usage of a quota by stage. The functions of a stage together count as one stage."""
+    if quota is Quota.STAGES:
+        return Counter({name.stage: 1 for name in amounts if amounts[name] and name.stage != own_stage})
+    by_stage = Counter[str]()
+    for name, amount in amounts.items():
+        by_stage[name.stage] += amount
+    return by_stage

@@ -10,12 +10,18 @@ from components.settings import tenant_quotas
 from components.settings.tenant_quotas import Quota
 
 _INSTANCE_QUOTAS: Final = (Quota.INSTANCES, Quota.PUBLIC_INSTANCES)
+_SIZE_QUOTAS: Final = (Quota.CPU, Quota.MEMORY, Quota.STORAGE)
+_LOWER_REQUESTS: Final = "lower spec.resources.requests, spec.scaling.maxReplicas or the resources of Jobs"
 _REMEDIES: Final = {
     Quota.FUNCTIONS: "delete a function",
     Quota.INSTANCES: "lower spec.scaling.maxReplicas of another function",
     Quota.PUBLIC_INSTANCES: "lower spec.scaling.maxReplicas of another public function",
     Quota.SECRETS: "remove all secrets of another function, or all shared secrets",
     Quota.TOKENS: "revoke a token",
+    Quota.CPU: _LOWER_REQUESTS,
+    Quota.MEMORY: _LOWER_REQUESTS,
+    Quota.STORAGE: "delete a function, or wait until earlier uploads and build contexts expire",
+    Quota.STAGES: "deploy to an existing stage",
 }
 """How to reduce the other usage of each quota."""
 _MAX_LISTED_STAGES: Final = 12
@@ -32,6 +38,8 @@ def quota_exceeded(
     usage = f"it already has {others.total()}"
     if quota in _INSTANCE_QUOTAS:
         usage = f"this function requests {requested} and the others use {others.total()}"
+    elif quota in _SIZE_QUOTAS:
+        usage = f"this request needs {requested} and the rest uses {others.total()}"
     key = "functionPublicInstances" if quota is Quota.PUBLIC_INSTANCES and not is_in_table else None
     remedies = (
         *_list_remedies(stage, quota, limit, requested, others),
@@ -46,7 +54,8 @@ def _list_remedies(
     stage: str, quota: Quota, limit: int, requested: int, others: Counter[str]
 ) -> Iterator[str]:
     """Yield what the tenant can do itself. With a limit of 0, it cannot free anything."""
-    if (available := limit - others.total()) > 0:
+    available = limit - others.total()
+    if quota in _INSTANCE_QUOTAS and available > 0:
         override = " in this stage's entry under `stages:`" if stage else ""
         yield f"set spec.scaling.maxReplicas to {available}{override}"
     elif limit:

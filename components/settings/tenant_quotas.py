@@ -9,6 +9,7 @@ from typing import Any, Final
 from components.settings.tenant_tables import EVERY_TENANT, check_fields, parse_table
 
 KEY: Final = "tenantQuotas"
+MIB: Final = 2**20
 
 
 class Quota(enum.StrEnum):
@@ -26,10 +27,17 @@ class Quota(enum.StrEnum):
     EVENTS_PER_SECOND = "eventsPerSecond"
     SECRETS = "secrets"
     TOKENS = "tokens"
+    CPU = "cpuMillicores"
+    MEMORY = "memoryMib"
+    """The requests of all functions at `maxReplicas`, and of the running Jobs."""
+    STORAGE = "storageMib"
+    """Uploads, build contexts and the code of revisions."""
+    STAGES = "stages"
+    """Stages that have a function, apart from production."""
 
 
 _EXAMPLE: Final = '{"*": {"functions": 20, "eventsPerSecond": 100}, "acme": {"functions": 200}}'
-_MAX_LIMIT: Final = 1_000_000
+_MAX_LIMIT: Final = 1_000_000_000
 _THROTTLING: Final = (Quota.BUILDS, Quota.JOBS, Quota.EVENTS_PER_SECOND)
 """These quotas delay work. With a limit of 0, it would wait forever."""
 

@@ -35,10 +35,10 @@ class TenantSettings(Group):
 
     quotas: str = setting(values.checked(tenant_quotas.parse), "", variable="TENANT_QUOTAS")
     """Limits by tenant: `functions`, `instances`, `publicInstances`, `builds`, `jobs`, `eventsPerSecond`,
-    `secrets` and `tokens`.
+    `secrets`, `tokens`, `cpuMillicores`, `memoryMib`, `storageMib` and `stages`.
 
     An example is `{"*": {"functions": 20}, "acme": {"functions": 200}}`. `*` has the defaults, and `null`
-    means no limit.
+    means no limit. `kn-lambda env up` and `env new` set quotas for a new stack.
 
     Type: JSON object.
     Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.

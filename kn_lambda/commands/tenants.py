@@ -16,6 +16,10 @@ _COLUMNS: Final = {
     "eventsPerSecond": "EVENTS/S",
     "secrets": "SECRETS",
     "tokens": "TOKENS",
+    "cpuMillicores": "MILLICORES",
+    "memoryMib": "MEMORY MIB",
+    "storageMib": "STORAGE MIB",
+    "stages": "STAGES",
 }
 """The column of each quota."""
 
@@ -25,7 +29,7 @@ def list_tenants(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         tenants = service.get("/tenants", third_party_id=args.listed_tenant)["tenants"]
     rows = [
-        (tenant["tenant"], *(_format_usage(tenant["quotas"][name]) for name in _COLUMNS))
+        (tenant["tenant"], *(_format_usage(tenant["quotas"].get(name)) for name in _COLUMNS))
         for tenant in tenants
     ]
     names = [tenant["tenant"] for tenant in tenants]
@@ -34,6 +38,8 @@ def list_tenants(args: Namespace, output: Output) -> None:
         output.info("no tenants found; a tenant is listed once it has a function, a secret or a token")
 
 
-def _format_usage(usage: Mapping[str, Any]) -> str:
+def _format_usage(usage: Mapping[str, Any] | None) -> str:
+    if usage is None:  # The control plane is older than this quota.
+        return "-"
     used = f"{usage['used']:.10g}"
     return used if usage["limit"] is None else f"{used}/{usage['limit']}"

@@ -58,7 +58,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         with slot, tempfile.TemporaryFile() as archive:
             size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
             existed = await automation.code.has(location)
-            await automation.code.put(location, archive)
+            await automation.code.put(function_from_path(request), location, archive)
         body = {"sha256": request.path_params["sha256"], **vars(location), "size_bytes": size}
         return JSONResponse(body, status_code=200 if existed else 201)
 

@@ -14,6 +14,7 @@ from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
+from components import naming, stages
 from tests.automation.fakes import Fake
 
 
@@ -49,6 +50,13 @@ class MemoryStore(Fake):
     def keys(self, folder: ObjectLocation) -> list[str]:
         inside = (key for bucket, key in self.objects.copy() if bucket == folder.bucket)
         return sorted(key for key in inside if key.startswith(folder.key))
+
+    def sizes(self, prefix: ObjectLocation) -> dict[str, int]:
+        return {key: len(self.objects.get((prefix.bucket, key), b"")) for key in self.keys(prefix)}
+
+    def context_sizes(self, tenant: str) -> dict[str, int]:
+        sizes = self.sizes(ObjectLocation(bucket=self.context_bucket, key=naming.CONTEXTS))
+        return {key: sizes[key] for key in sizes if stages.includes(tenant, naming.tenant_of_context(key))}
 
     def remove(self, place: ObjectLocation) -> None:
         self.objects.pop((place.bucket, place.key), None)
