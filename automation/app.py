@@ -71,6 +71,8 @@ from automation.functions.status import Status
 from automation.live_status import LiveStatus
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
 from automation.logs.sources import BucketLogStore
+from automation.metering.meter import UsageMeter
+from automation.metering.report import UsageReports
 from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRejected
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
@@ -153,6 +155,12 @@ class Automation:
             now=clock,
             system=system,
         )
+        self.meter = (
+            UsageMeter(deps.objects, deps.pod_lifetimes, settings.tenants.usage_days, clock, system)
+            if deps.pod_lifetimes
+            else None
+        )
+        self.usage_reports = UsageReports(deps.objects, clock, system)
         self.health_monitor = HealthMonitor(
             stacks=deps.stacks,
             services=deps.services,
@@ -696,6 +704,7 @@ class Automation:
             self._secrets,
             self._rotation,
             self.stages,
+            self.usage_reports,
         )
         for component in (
             self.foreign_events,
@@ -709,7 +718,8 @@ class Automation:
         started = self.deps.system.monotonic()
         durable = asyncio.to_thread(self.durable_runs.close, grace_seconds)
         records_stored = asyncio.to_thread(self.records.close, grace_seconds)
-        await asyncio.gather(self._events.close(grace_seconds), durable, records_stored)
+        usage_stored = [asyncio.to_thread(self.meter.close)] if self.meter else []
+        await asyncio.gather(self._events.close(grace_seconds), durable, records_stored, *usage_stored)
         self.runs.close()
         if self.deps.outbox:
             remaining_seconds = max(

@@ -8,6 +8,7 @@ module sets its interval. The tasks:
 - start queued Job runs and record their results
 - advance or roll back canaries
 - store the invocation records that pods have sent
+- store the usage of tenants
 - detect drift
 - rescan deployed images
 - delete unused images
@@ -59,6 +60,7 @@ from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import ImageScanned, TrialEnded
+from automation.metering.records import HOUR, STORE_SECONDS
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
@@ -116,6 +118,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     prometheus = settings.functions.prometheus_uri
     stacks, objects = engine_factory.create(settings), S3Objects(settings)
     loki = settings.functions.loki_uri
+    pods = KubernetesFunctionLogs(settings)
     return Dependencies(
         settings=settings,
         tracer=tracer,
@@ -127,7 +130,8 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         builds=KubernetesBuilds(settings),
         build_logs=KubernetesBuildLogs(settings),
         services=KubernetesRollouts(settings),
-        pod_logs=KubernetesFunctionLogs(settings),
+        pod_logs=pods,
+        pod_lifetimes=pods.lifetimes,
         jobs=KubernetesJobRuns(settings),
         turns=lambda task: KubernetesTaskCursor(settings, task),
         subscriptions=KubernetesSubscriptions(settings),
@@ -318,6 +322,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         tasks.append(
             PeriodicTask(secret_rotation.TASK, rotation.continue_changes, seconds, rotation.next_interval)
         )
+    if automation.meter:
+        tasks.append(PeriodicTask("usage", automation.meter.run_once, STORE_SECONDS))
+        tasks.append(PeriodicTask("expired usage", automation.meter.delete_expired, HOUR))
     if settings.scans.image:
         tasks.append(
             PeriodicTask(

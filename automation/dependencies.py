@@ -30,6 +30,7 @@ from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.names import FunctionNames
 from automation.functions.state import FunctionState
 from automation.logs.sources import CollectedLogs, PodLogs
+from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import EventSink, Outbox
 from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import TaskCursor
@@ -127,6 +128,8 @@ class Dependencies:
     token_storage: TokenStorage | None = None
     secret_storage: SecretStorage | None = None
     workloads: Workloads | None = None
+    pod_lifetimes: Callable[[], PodLifetimes] | None = None
+    """Starts the pod watch and returns what it has seen. None means that usage is not metered."""
     system: System = REAL
     """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""

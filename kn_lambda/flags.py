@@ -427,7 +427,15 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _switch("--temporary-only", "let the token change only temporary stages; requires --stage"),
         _dry_run("check that the token can be created without creating it"),
     ),
-    "tenants": (_flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),),
+    "tenants": (
+        _flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),
+        _flag(
+            "--since",
+            "show core-hours, GiB-hours and invocations since a date or for a duration, such as 30d",
+            "TIME",
+        ),
+        _flag("--until", "end the period of --since before this date or time (default: now)", "TIME"),
+    ),
     "token ls": (_flag("--tenant", "list only the tokens of this tenant", "TENANT", dest="token_tenant"),),
     "token revoke": (
         _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),
@@ -521,6 +529,7 @@ EXAMPLES = {
         "deploy functions --changed",
         "deploy shop charge mail --stage pr-12 --ttl 3d",
     ),
+    "tenants": ("tenants", "tenants --since 7d", "tenants --since 2026-11-01 --until 2026-12-01 -o json"),
     "invoke": (
         """invoke hello '{"name": "Ada"}'""",
         "invoke hello @photo.png",

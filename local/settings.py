@@ -63,6 +63,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
         "TENANT_ISOLATION": stack.setting("tenantIsolation"),
         "TENANT_QUOTAS": stack.setting("tenantQuotas"),
+        "TENANT_USAGE_DAYS": stack.setting("tenantUsageDays"),
         "TENANT_PLACEMENT": stack.setting("tenantPlacement"),
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
         "API_TOKENS_FILE": str(write_token_list(addresses)),

@@ -712,6 +712,24 @@ paths:
       security: [{token: []}]
       parameters:
       - {name: third_party_id, in: query, schema: *name}
+  /usage:
+    get:
+      operationId: getUsage
+      summary: Report the usage of tenants over a period
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Usage'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: third_party_id, in: query, schema: *name}
+      - {name: since, in: query, schema: {type: string, format: date-time}, description: Rounded down to the hour. The default is the start of the month in UTC.}
+      - {name: until, in: query, schema: {type: string, format: date-time}, description: Rounded down to the hour. The default is now. A period has at most 100 days.}
   /tokens:
     get:
       operationId: listTokens
@@ -2226,6 +2244,30 @@ components:
                   properties:
                     used: {type: number, minimum: 0}
                     limit: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Null if there is no limit.}
+    Usage:
+      type: object
+      required: [since, until, complete, missing, tenants]
+      properties:
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        complete: {type: boolean, description: 'If false, the totals are lower bounds, and a total without any data is null.'}
+        missing:
+          type: array
+          description: The times for which data may be missing.
+          items:
+            type: object
+            required: [since, until]
+            properties: {since: {type: string, format: date-time}, until: {type: string, format: date-time}}
+        tenants:
+          type: array
+          items:
+            type: object
+            required: [tenant, core_hours, gib_hours, invocations]
+            properties:
+              tenant: {type: string}
+              core_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The CPU requests of pods times their lifetimes.}
+              gib_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The memory requests of pods times their lifetimes.}
+              invocations: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Reported by the tenant's pods.}
     Tokens:
       type: object
       properties: {tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}, count: {type: integer}}

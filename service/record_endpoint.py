@@ -117,6 +117,8 @@ class RecordEndpoint:
             sender.last_batch = None
             raise
         metrics.count_invocations(batch.invocations)
+        if automation.meter:
+            automation.meter.count_invocations(sender.function, batch.invocations)
         metrics.count_dropped_records(runtime=batch.dropped, control_plane=dropped)
         if batch.start_events and not automation.deps.settings.delivery.parser_start_reply:
             metrics.count_start_events(batch.start_events)

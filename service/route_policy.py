@@ -199,6 +199,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /logs",
         "GET /stages",
         "GET /tenants",
+        "GET /usage",
         "GET /unknown-functions",
         "GET /status",  # Also sends such an event.
         "GET /api/dlq",

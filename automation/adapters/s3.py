@@ -25,14 +25,6 @@ from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
 from components import naming, stages
-from components.naming import (
-    AUDIT_EVENTS,
-    DURABLE_RUNS,
-    NAME_CLAIMS,
-    SECRET_CHANGES,
-    SECRET_INDEX,
-    TEMPORARY_STAGES,
-)
 from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_contention
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
@@ -330,6 +322,15 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 
 
 _CONDITIONAL_ATTEMPTS: Final = 5
+_DURABLE_PREFIXES: Final = (
+    naming.AUDIT_EVENTS,
+    naming.DURABLE_RUNS,
+    naming.NAME_CLAIMS,
+    naming.SECRET_CHANGES,
+    naming.SECRET_INDEX,
+    naming.TEMPORARY_STAGES,
+    naming.USAGE,
+)
 
 
 class S3Objects:
@@ -393,9 +394,7 @@ class S3Objects:
 
     def _locate(self, key: str) -> tuple[str, str]:
         """Return the bucket and the full key for a key."""
-        is_durable = key.startswith(
-            (AUDIT_EVENTS, DURABLE_RUNS, NAME_CLAIMS, SECRET_CHANGES, SECRET_INDEX, TEMPORARY_STAGES)
-        )
+        is_durable = key.startswith(_DURABLE_PREFIXES)
         bucket, folder = self._durable_location if is_durable else self._temporary_location
         return bucket, folder + key
 
@@ -453,8 +452,8 @@ class ConditionalWriteCheck:
         bucket, folder = self._settings.long_term_storage
         s3 = create_client(self._settings, self._system)
         try:
-            with translate_errors(f"s3://{bucket}/{folder}{DURABLE_RUNS}", ours=True):
-                prefix = f"{folder}{DURABLE_RUNS}conditions/"
+            with translate_errors(f"s3://{bucket}/{folder}{naming.DURABLE_RUNS}", ours=True):
+                prefix = f"{folder}{naming.DURABLE_RUNS}conditions/"
                 ignored_conditions = s3_contention.find_broken_conditions(
                     s3, bucket, prefix, (s3_contention.CREATED,), self._system
                 )

@@ -44,6 +44,9 @@ class TenantSettings(Group):
     Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.
     """
 
+    usage_days: int = setting(values.count, 400, variable="TENANT_USAGE_DAYS")
+    """Days for which the hourly usage of tenants is kept. `kn-lambda tenants --since` reports it."""
+
     def quotas_of(self, tenant: str) -> tenant_quotas.Limits:
         """Return the limits that `tenantQuotas` sets for a tenant."""
         return tenant_quotas.resolve(self.quotas, tenant)

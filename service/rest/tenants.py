@@ -1,11 +1,12 @@
-"""The endpoint that lists tenants with their usage and quotas."""
+"""The endpoints that list tenants with their quotas, and with their usage over a period."""
 
 from collections import Counter
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.events.field_readers import NAME
+from automation.events.field_readers import NAME, Syntax, parse_time
 from components import stages
 from components.settings.tenant_quotas import Quota
 from service.dependencies import ServiceDependencies
@@ -13,6 +14,8 @@ from service.responses import JSONResponse
 from service.rest import parameters
 from service.routing import Endpoint
 from service.tenant_scope import select_tenant
+
+_TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
@@ -42,4 +45,11 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             tenants.append({"tenant": tenant, "quotas": quotas})
         return JSONResponse({"tenants": tenants, "count": len(tenants)})
 
-    return [Endpoint("GET", "/tenants", list_tenants)]
+    async def get_usage(request: Request) -> Response:
+        allowed = {"third_party_id": NAME, "since": _TIME, "until": _TIME}
+        query = parameters.validate(request.query_params, allowed)
+        scope = select_tenant(request, query.get("third_party_id", ""))
+        since, until = parse_time(query.get("since")), parse_time(query.get("until"))
+        return JSONResponse(await automation.usage_reports.read(scope, since, until))
+
+    return [Endpoint("GET", "/tenants", list_tenants), Endpoint("GET", "/usage", get_usage)]

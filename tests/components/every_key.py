@@ -210,6 +210,7 @@ TABLE = {
     "tenantIsolation": (False, ""),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
     "tenantQuotas": ("", '{"*": {"functions": 5}}'),
+    "tenantUsageDays": (400, "90"),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),
     "tlsClientCertificates": (False, ""),
     "tlsEnabled": (True, "true"),

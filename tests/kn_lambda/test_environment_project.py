@@ -146,4 +146,5 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
         "knative-lambda:registryUnusedImageMinutes": "1440",
         "knative-lambda:serviceDeployManagesTokens": "false",
         "knative-lambda:tenantIsolation": "true",
+        "knative-lambda:tenantQuotas": json.dumps({"*": environment_project.NEW_STACK_QUOTAS}),
     }

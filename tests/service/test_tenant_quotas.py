@@ -143,9 +143,9 @@ async def test_tenants_command_shows_usage_and_limits(world, terminal):
     kn = await terminal(world)
 
     assert [line.split() for line in (await kn("tenants"))[1].splitlines()[1:]] == [
-        ["acme", "1/3", "10", "0/100", "0", "0/10", "0.1/2", "1/1", "0/1"],
-        ["idle", "0/0", "0", "0/100", "0", "0/10", "0/2", "0/1", "0/1"],
-        ["shop", "1/3", "10", "0/100", "1", "0/10", "0/2", "0/1", "0/1"],
+        ["acme", "1/3", "10", "0/100", "0", "0/10", "0.1/2", "1/1", "0/1", "1000", "1280", "0", "0"],
+        ["idle", "0/0", "0", "0/100", "0", "0/10", "0/2", "0/1", "0/1", "0", "0", "0", "0"],
+        ["shop", "1/3", "10", "0/100", "1", "0/10", "0/2", "0/1", "0/1", "1000", "1280", "1", "0"],
     ]
     await asyncio.sleep(WINDOW_SECONDS)
     (acme,) = json.loads((await kn("tenants", "--tenant", "acme", "-o", "json"))[1])

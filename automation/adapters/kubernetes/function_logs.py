@@ -11,6 +11,7 @@ from automation.adapters.kubernetes.client import (
 )
 from automation.adapters.kubernetes.pod_watch import SELECTOR, Pod, PodWatch, address_of, trim
 from automation.events.model import FunctionId
+from automation.metering.lifetimes import PodLifetimes
 from automation.settings import AutomationSettings
 from components.manifests.function import CONTAINER
 
@@ -34,6 +35,9 @@ class KubernetesFunctionLogs(NamespaceClient):
             if pods is None
             else pods
         )
+
+    def lifetimes(self) -> PodLifetimes:
+        return self._watch.lifetimes()
 
     def close(self) -> None:
         self._watch.close()

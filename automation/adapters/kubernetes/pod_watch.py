@@ -1,4 +1,7 @@
-"""Keeps a copy of the function pods, from one list request and a watch."""
+"""Keeps a copy of the function pods, from one list request and a watch.
+
+The watch also covers the pods of builds and replay tests, of which only the lifetimes are kept.
+"""
 
 import logging
 import math
@@ -12,10 +15,15 @@ from urllib3.exceptions import HTTPError
 
 from automation.adapters.kubernetes.client import PAGE_SIZE
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.metering.lifetimes import PodLifetimes
+from components.manifests import trial
 from kn_common.kubernetes_client.kubeconfig import ConfigError
 from kn_common.kubernetes_client.rest import ApiError, Client, Gone, Unreachable
 
-SELECTOR: Final = f"app.kubernetes.io/component=function,{HAS_FUNCTION_LABELS}"
+_COMPONENT: Final = "app.kubernetes.io/component"
+SELECTOR: Final = f"{_COMPONENT}=function,{HAS_FUNCTION_LABELS}"
+"""Selects the instances of functions, and the pods of their Jobs."""
+_WATCH_SELECTOR: Final = f"{_COMPONENT} in (function,build,{trial.COMPONENT}),{HAS_FUNCTION_LABELS}"
 
 WATCH_SECONDS: Final = 10
 """Duration of one watch request. A quiet watch looks like a lost one until the server ends it on time."""
@@ -45,6 +53,7 @@ class PodWatch:
         self._client = client
         self._path = path
         self._index = _PodIndex()
+        self._lifetimes = PodLifetimes()
         self._confirmed_at = -math.inf
         self._is_interrupted = False
         self._lock = threading.Lock()
@@ -70,6 +79,12 @@ class PodWatch:
             return None
         is_knative = any(container["name"] == _QUEUE_PROXY for container in pods[0]["spec"]["containers"])
         return pods[0] if is_knative else None
+
+    def lifetimes(self) -> PodLifetimes:
+        """Return the lifetimes of all pods of tenants, which the watch keeps up to date."""
+        with self._lock:
+            self._start_and_check()
+        return self._lifetimes
 
     def close(self) -> None:
         """Stop watching when the current request ends."""
@@ -103,14 +118,18 @@ class PodWatch:
     def _list(self) -> None:
         """Replace the copy."""
         started, index, query = time.monotonic(), _PodIndex(), {"limit": str(PAGE_SIZE)}
+        listed_at, uids = time.time(), set[str]()
         while True:
-            page = self._client.list(self._path, labels=SELECTOR, **query)
+            page = self._client.list(self._path, labels=_WATCH_SELECTOR, **query)
             for pod in page["items"]:
                 index.put(trim(pod))
+                self._lifetimes.update(pod, listed_at)
+                uids.add(pod["metadata"]["uid"])
             if not (token := page["metadata"].get("continue")):
                 break
             query["continue"] = token
         index.version = page["metadata"]["resourceVersion"]
+        self._lifetimes.begin_watch(uids, listed_at)
         with self._lock:
             self._index, self._confirmed_at, self._is_interrupted = index, started, False
 
@@ -119,8 +138,10 @@ class PodWatch:
         seconds = _RESUME_SECONDS if self._is_interrupted else WATCH_SECONDS
         started = time.monotonic()
         for kind, pod in self._client.watch(
-            self._path, self._index.version, seconds=seconds, labels=SELECTOR, bookmarks=True
+            self._path, self._index.version, seconds=seconds, labels=_WATCH_SELECTOR, bookmarks=True
         ):
+            if kind != "BOOKMARK":
+                self._lifetimes.update(pod, time.time(), is_deleted=kind == "DELETED")
             with self._lock:
                 if kind == "DELETED":
                     self._index.remove(pod["metadata"]["name"])
@@ -131,6 +152,7 @@ class PodWatch:
         self._is_interrupted = not 0.9 * seconds <= time.monotonic() - started <= seconds + _LATE_SECONDS
         if not self._is_interrupted:
             self._confirmed_at = started + seconds
+            self._lifetimes.confirm_watch(time.time())
 
 
 class _PodIndex:
@@ -146,6 +168,8 @@ class _PodIndex:
     def put(self, pod: Pod) -> None:
         name = pod["metadata"]["name"]
         self.remove(name)
+        if pod["metadata"]["labels"][_COMPONENT] != "function":
+            return
         self.by_name[name] = self.by_function[FunctionId.from_labels(pod)][name] = pod
         if address := address_of(pod):
             self.by_address[address][name] = pod

@@ -186,3 +186,17 @@ def test_ambiguous_address_identifies_no_pod(pods):
     pods.add("b")
     eventually(lambda: [pod["status"].get("podIP") for pod in pods.adapter.pods(None)] == [ADDRESS] * 2)
     assert pods.names(address=ADDRESS) == []
+
+
+@pytest.mark.parametrize("component", ["function", "build", "trial"])
+def test_lifetimes_cover_all_pods_of_tenants_but_the_copy_only_functions(pods, cluster, component):  # noqa: F811
+    status = {"phase": "Running", "podIP": ADDRESS, "startTime": "2020-01-01T00:00:00Z"}
+    spec = {"containers": [{**FUNCTION, "resources": {"requests": {"cpu": "2", "memory": "1Ti"}}}]}
+    cluster.put("Pod", "a", labels_for("a", component), status=status, spec=spec)
+    pods.add("b")
+    pods.wait_for_copy(*(["a"] if component == "function" else []), "b")
+    pods.delete("a")
+
+    snapshot = pods.adapter.lifetimes().snapshot
+    (lifetime,) = eventually(lambda: [pod for pod in snapshot()[0] if pod.end <= time.time()])
+    assert (lifetime.tenant_id, lifetime.cores, lifetime.gib) == ("acme", 2, 1024)

@@ -116,6 +116,19 @@ def test_file_replaced_during_read_is_retryable(size, url, buckets, closed):
         read_all(code)
 
 
+def test_context_sizes_are_listed_by_tenant(store_with):
+    store = store_with({})
+    sizes = {"build-context/a/acme/code/1": 3, "build-context/b/acme..qa/2/context.tar.gz": 5}
+    other = {"build-context/a/acme2/code/1": 7}
+    for key, size in [*(sizes | other).items()] * 2:
+        store.put_context(key, io.BytesIO(bytes(size)))
+    assert (store.context_sizes("acme"), store.context_sizes("")) == (sizes, sizes | other)
+    assert store.sizes(source("build-context/a/acme2", CONTEXTS)) == other
+    for key in sizes | other:
+        store.remove_context(key)
+    assert store.keys(source("build-context/", CONTEXTS)) == []
+
+
 def test_context_operations_are_idempotent(store_with):
     store = store_with({"a": b"code"})
     for key in ("c/p12/a", "c/p12/a2", "c/p12/a2"):

@@ -11,11 +11,13 @@ from automation.calls.job_runs import JobRuns, JobRunWatcher
 from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobLimits
 from automation.events.parser import parse
+from automation.quotas.enforcement import TenantQuotas
 from automation.runs.record import run_id
 from automation.runs.store import Query, RunStore
 from components.manifests import job_run
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
+from kn_common.state_storage.system import REAL
 from tests.automation import factories
 from tests.automation.conftest import Clock
 from tests.automation.environments import settings
@@ -26,6 +28,7 @@ from tests.automation.tables import cases, expect_error
 RUN = run_id(factories.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
 PERMANENT_FAILURE = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
+NO_QUOTAS = TenantQuotas(settings(), Mock(), Mock(), Mock(), REAL)
 UNAVAILABLE = DependencyUnavailable("it does not answer")
 
 
@@ -44,10 +47,12 @@ class JobHarness:
 
     def runs_with(self, **more):
         config = settings(functions=FunctionSettings(job_limit=4), **more)
-        return JobRuns(self.cluster, self.store, self.find, config, self.clock)
+        return JobRuns(self.cluster, self.store, self.find, config, NO_QUOTAS, self.clock)
 
     def replica(self):
-        return JobRunWatcher(self.cluster, self.store, self.find, self.runs.limits, self.cursor, self.clock)
+        return JobRunWatcher(
+            self.cluster, self.store, self.find, self.runs.limits, NO_QUOTAS, self.cursor, self.clock
+        )
 
     def start(self, id="e1", third_party="tp1", **job):
         envelope = {"id": id, "source": "shop", "type": "network.notifi.lambda.job.start"}

@@ -34,7 +34,10 @@ def deploy(world, name, replicas=None, tag="1", **meta):
 
 @cases(
     ({"*": {"function": 1}}, "*: unknown field function (did you mean functions?)"),
-    ({"acme": {"functions": "5"}}, 'acme: functions is "5": expected an integer from 0 to 1000000, or null'),
+    (
+        {"acme": {"functions": "5"}},
+        'acme: functions is "5": expected an integer from 0 to 1000000000, or',
+    ),
     ({"acme": {"functions": True}}, "functions is true"),
     ({"acme": {"secrets": -1}}, "secrets is -1"),
     ({"acme": {"builds": 0}}, "builds is 0: expected an integer from 1"),
@@ -56,7 +59,7 @@ def test_invalid_quotas_are_rejected(table, message):
 def test_older_stack_keys_are_the_defaults(tenants, limits):
     functions = FunctionSettings(public_instances="20,acme=7")
     config = settings(tenants=tenants, functions=functions, third_party_build_limit=3)
-    assert [config.quota_of("acme", quota) for quota in Quota] == limits
+    assert [config.quota_of("acme", quota) for quota in Quota] == [*limits, None, None, None, None]
 
 
 def test_function_quota_counts_only_the_tenants_existing_functions(make_world):

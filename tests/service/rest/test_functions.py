@@ -48,7 +48,8 @@ async def test_pages_list_each_match_once(client, several):
     assert (first["phase"], first["build_status"], first["revision"]) == ("building", "running", None)
     assert " ".join(sorted(first)) == (
         "build_id build_status deceivable deployed desired_at failed_calls given_up image_uri last_failure "
-        "max_instances parked parser_id phase revision status third_party_id why"
+        "max_cpu_millicores max_instances max_memory_mib parked parser_id phase revision status "
+        "third_party_id why"
     )
     for query, names in [
         *[({"limit": limit}, NAMES) for limit in (1, 2, 4, 100)],

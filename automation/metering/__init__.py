@@ -1,0 +1,1 @@
+"""Measures what tenants use over time, for chargeback."""
