@@ -231,7 +231,7 @@ async def _store_archive(
     """Store and close an archive, and return it as `spec.source`."""
     location = console.automation.code.location(function, digest)
     with archive:
-        await console.automation.code.put(location, archive)
+        await console.automation.code.put(function, location, archive)
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
