@@ -111,17 +111,21 @@ def cost_of(job: Json, end: datetime.datetime) -> float:
     if not start_time:
         return 0.0
     hours = (end - datetime.datetime.fromisoformat(start_time)).total_seconds() / 3600
-    cores, memory = map(parse_quantity, _requests_of(job))
+    cores, memory = _requests_of(job)
     return hours * (cores * CORE_HOUR + memory / 2**30 * GIB_HOUR)
 
 
-def _requests_of(job: Json) -> tuple[str, str]:
-    """Return the CPU and memory requests of the function's container."""
+def _requests_of(job: Json) -> tuple[float, float]:
+    """Return the cores and bytes that the function's container requests."""
     sidecars = job["spec"]["template"]["spec"]["initContainers"]
     (requests,) = (
         container["resources"]["requests"] for container in sidecars if container["name"] == CONTAINER
     )
-    return requests["cpu"], requests["memory"]
+    return parse_quantity(requests["cpu"]), parse_quantity(requests["memory"])
+
+
+def _usage_of(limits: JobLimits) -> dict[str, int]:
+    return usage_of_requests(parse_quantity(limits.cpu), parse_quantity(limits.memory))
 
 
 def _to_queue_entry(job: Json) -> BuildJob:
@@ -188,7 +192,7 @@ class JobRuns:
         if rejection := self.queue().rejection_reason(event.function.third_party_id):
             raise Saturated(rejection)
         limits = self._validated_limits(event, state.jobs)
-        self._quotas.require_job(event.function, usage_of_requests(limits.cpu, limits.memory))
+        self._quotas.require_job(event.function, _usage_of(limits))
         if event.meta.dry_run:
             return Reply(
                 status="planned", message=f"{event.function} would run as a Job", fields={"steps": []}
@@ -237,7 +241,7 @@ class JobRuns:
         state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
-        self._quotas.require_job(run.function, usage_of_requests(state.jobs.cpu, state.jobs.memory))
+        self._quotas.require_job(run.function, _usage_of(state.jobs))
         number = run.attempts + 1
         while not self._create_job(state, message, state.jobs, number=number, by=by):
             number += 1  # a Job with this name exists, but its start was not recorded

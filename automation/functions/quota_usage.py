@@ -5,12 +5,12 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from automation.events.configuration import Configuration
+from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.program import resource_args
 from automation.functions.state import FunctionState
 from components import stages
 from components.manifests.function import FunctionArgs
 from components.settings.tenant_quotas import MIB, Quota
-from kn_common.kubernetes_client.pod_resources import parse_quantity
 
 PUBLIC_INSTANCES_FIELD: Final = "public_instances"
 _LIST_FIELDS: Final = {
@@ -35,12 +35,9 @@ def usage_of(state: FunctionState) -> dict[str, int]:
     return usage | _count_function(state.function.third_party_id)
 
 
-def usage_of_requests(cpu: str, memory: str, count: int = 1) -> dict[str, int]:
-    """Return the usage of containers that request these Kubernetes quantities."""
-    return {
-        Quota.CPU: count * round(1000 * parse_quantity(cpu)),
-        Quota.MEMORY: count * math.ceil(parse_quantity(memory) / MIB),
-    }
+def usage_of_requests(cores: float, memory_bytes: float, count: int = 1) -> dict[str, int]:
+    """Return the usage of containers with these requests."""
+    return {Quota.CPU: count * round(1000 * cores), Quota.MEMORY: count * math.ceil(memory_bytes / MIB)}
 
 
 def to_list_fields(state: FunctionState) -> dict[str, int]:
@@ -61,7 +58,7 @@ def _usage_at_max_scale(configuration: Configuration) -> dict[str, int]:
     return {
         Quota.INSTANCES: scale,
         Quota.PUBLIC_INSTANCES: scale if configuration.public else 0,
-        **usage_of_requests(cpu, memory, scale),
+        **usage_of_requests(parse_cpu(cpu), parse_memory(memory), scale),
     }
 
 
