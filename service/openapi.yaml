@@ -1557,6 +1557,7 @@ components:
         findings:
           type: array
           items:
+        complete: {type: boolean, description: "False if the search stopped after about 10,000 builds, and older builds may match."}
             type: object
             properties:
               id: {type: string}
