@@ -16,6 +16,7 @@ The state bucket:
   Deleted with the Secret.
 - `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.
 - `secret-changes/{tenant}/{parser}/{time}/{change}`: an empty object for each open change of secrets.
+- `delayed-events/_{tenant}/{time}/{unique ID}/{number}`: returned events, until they are published.
 - `usage/{hour}.json`: what each tenant has used in an hour. Deleted after `tenantUsageDays`.
 - `audit-events/{time}/{event ID}`: the audit event of a secret or token, until the Broker has it.
 

@@ -324,6 +324,7 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 _CONDITIONAL_ATTEMPTS: Final = 5
 _DURABLE_PREFIXES: Final = (
     naming.AUDIT_EVENTS,
+    naming.DELAYED_EVENTS,
     naming.DURABLE_RUNS,
     naming.NAME_CLAIMS,
     naming.SECRET_CHANGES,

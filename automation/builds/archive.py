@@ -323,7 +323,7 @@ class BuiltImages:
         """Return a tenant's latest image whose base layers have this hash."""
         try:
             body = self._objects.get(_key(third_party_id, below_code))
-            return None if body is None else _parse_built_image(body, below_code)
+            return _parse_built_image(body, below_code) if body else None
         except (PlatformError, ValueError, KeyError) as error:
             _LOG.warning("failed to look up earlier images", extra={"kl_error": str(error)})
             return None
@@ -337,7 +337,7 @@ class BuiltImages:
     def forget(self, third_party_id: str) -> None:
         """Stop offering a tenant's images for reuse. Raises DependencyUnavailable."""
         for key in list(self._objects.keys(f"{_IMAGES_FOLDER}/{third_party_id}/")):
-            self._objects.delete(key)
+            self._objects.put(key, b"", "application/json")  # The role may not delete it. It expires.
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""

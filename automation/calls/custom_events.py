@@ -17,7 +17,7 @@ import contextlib
 import difflib
 import json
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -180,9 +180,11 @@ class CustomEventRouter:
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
         functions = await self.subscribers_of(event.attributes)
-        returned = await self._admit_returned_events(event, trace) if HOLDS_EVENTS in event.attributes else ()
-        if functions or returned:
-            await self._deliveries.run(lambda: self._fan_out(event, functions, returned, trace), requester())
+        async with self._admit_returned_events(event, trace) as returned:
+            if functions or returned:
+                await self._deliveries.run(
+                    lambda: self._fan_out(event, functions, returned, trace), requester()
+                )
         return functions
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
@@ -210,20 +212,29 @@ class CustomEventRouter:
         if HOLDS_EVENTS not in event.attributes:
             await self.route(event, trace)
             return
-        for message in await self._admit_returned_events(event, trace):
-            headers = [("content-type", message.content_type)]
-            await self.route(
-                await large_payloads.run(len(message.body), parse_dead_letter, headers, message.body), trace
-            )
+        async with self._admit_returned_events(event, trace) as returned:
+            for message in returned:
+                headers = [("content-type", message.content_type)]
+                await self.route(
+                    await large_payloads.run(len(message.body), parse_dead_letter, headers, message.body),
+                    trace,
+                )
 
     async def publish_delayed(self, should_stop: ShouldStop) -> int:
         """Publish some of the returned events that were delayed, and return their number."""
         return await self._delayed.publish(self._publish_or_dead_letter, should_stop)
 
-    async def _admit_returned_events(self, response: DeadLetter, trace: TraceContext) -> Sequence[Message]:
-        """Return the events of a response that are published now. The others follow later."""
-        events = await large_payloads.run(len(response.body), returned_events, response, trace)
-        return await self._delayed.delay_excess(tenant_of(response.attributes), events)
+    @contextlib.asynccontextmanager
+    async def _admit_returned_events(
+        self, event: DeadLetter, trace: TraceContext
+    ) -> AsyncIterator[Sequence[Message]]:
+        """Yield the events in a response that the block publishes. The others follow later."""
+        if HOLDS_EVENTS not in event.attributes:
+            yield ()
+            return
+        events = await large_payloads.run(len(event.body), returned_events, event, trace)
+        async with self._delayed.admit(tenant_of(event.attributes), events) as admitted:
+            yield admitted
 
     def _publish_or_dead_letter(self, message: Message) -> None:
         """Publish an event that nobody waits for. One that is invalid must not hold up those behind it."""

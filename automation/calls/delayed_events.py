@@ -6,12 +6,14 @@ them at the quota's rate. If a replica exits, the next one repeats at most one b
 """
 
 import asyncio
+import contextlib
 import datetime
 import json
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
@@ -21,6 +23,7 @@ from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLeas
 from automation.ports import ObjectStore
 from automation.requesters import PLATFORM, requester
 from automation.threads import BoundedExecutor
+from components.naming import DELAYED_EVENTS
 from kn_common.state_storage.system import System
 
 TASK: Final = "delayed-events"
@@ -28,10 +31,11 @@ IDLE_SECONDS: Final = 30.0
 MAX_IMMEDIATE_EVENTS: Final = 50
 """How many events of one response are published before the response is acknowledged."""
 
-_FOLDER: Final = "runs/delayed-events/"
-"""Objects are `TENANT/TIME/ID/NUMBER`, and expire with the records of runs."""
 _BATCH_EVENTS: Final = 500
 _BATCH_BYTES: Final = 2**20
+_BATCH_OBJECTS: Final = 64
+_THREADS: Final = 8
+"""A batch joins the objects of several responses, which are read and deleted in parallel."""
 _BUSY_SECONDS: Final = 0.1
 _LEASE_TIME: Final = datetime.timedelta(seconds=20)
 
@@ -53,7 +57,8 @@ def allow_all(tenant_id: str, count: int, *, leaves_room: bool) -> int:
 
 @dataclass
 class _Batch:
-    key: str
+    keys: list[str]
+    """The objects that hold the events. Empty once they are deleted."""
     unsent: deque[bytes]
 
 
@@ -80,27 +85,31 @@ class DelayedEvents:
         """The batch that is being published, by tenant ID."""
         self._busy_until = clock()
 
-    async def delay_excess(self, tenant_id: str, events: Sequence[Message]) -> Sequence[Message]:
-        """Return the structured events that may be published now, and store the others."""
+    @contextlib.asynccontextmanager
+    async def admit(self, tenant_id: str, events: Sequence[Message]) -> AsyncIterator[Sequence[Message]]:
+        """Yield the structured events that the block may publish, and then store the others.
+
+        If the block fails, nothing is stored, because the Broker delivers the whole response again.
+        """
         count = self._allowance(tenant_id, min(len(events), MAX_IMMEDIATE_EVENTS), leaves_room=False)
+        yield events[:count]
         if excess := events[count:]:
             await self._threads.run(partial(self._store, tenant_id, excess), requester(tenant_id))
             self._send_soon()
-        return events[:count]
 
     async def publish(self, send: Callable[[Message], None], should_stop: ShouldStop) -> int:
         """Publish each tenant's next events with `send`, which runs in a thread. Return their number."""
-        oldest = await self._threads.run(lambda: dict(self._list_oldest()), PLATFORM)
-        if oldest:  # Other replicas cannot wake this one, so it stays alert for as long as it has the lease.
+        waiting = await self._threads.run(lambda: set(self._list_tenants()), PLATFORM)
+        if waiting:  # Other replicas cannot wake this one, so it stays alert for as long as it has the lease.
             self._busy_until = self._clock() + _LEASE_TIME
-        has_lease = await self._threads.run(self._lease.try_acquire, PLATFORM) if oldest else False
+        has_lease = await self._threads.run(self._lease.try_acquire, PLATFORM) if waiting else False
         if should_stop() or not has_lease:
             self._batches.clear()
             return 0
         self._batches = {
-            tenant_id: batch for tenant_id, batch in self._batches.items() if tenant_id in oldest
+            tenant_id: batch for tenant_id, batch in self._batches.items() if tenant_id in waiting
         }
-        return sum(await asyncio.gather(*(self._continue(*entry, send) for entry in oldest.items())))
+        return sum(await asyncio.gather(*(self._continue(tenant_id, send) for tenant_id in sorted(waiting))))
 
     def next_interval(self) -> float | None:
         """Return a shorter interval while events are waiting, or were a moment ago."""
@@ -112,11 +121,13 @@ class DelayedEvents:
         """Release threads."""
         self._threads.close()
 
-    async def _continue(self, tenant_id: str, key: str, send: Callable[[Message], None]) -> int:
+    async def _continue(self, tenant_id: str, send: Callable[[Message], None]) -> int:
         with Isolated("failed to publish delayed events", kl_third_party=tenant_id):
             batch, tenant = self._batches.get(tenant_id), requester(tenant_id)
-            if batch is None or not batch.unsent:
-                batch = self._batches[tenant_id] = await self._threads.run(partial(self._load, key), tenant)
+            if batch is None or not batch.keys:
+                batch = self._batches[tenant_id] = await self._threads.run(
+                    partial(self._load, tenant_id), tenant
+                )
             count = self._allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
             await self._threads.run(partial(self._send, batch, count, send), tenant)
             return count
@@ -127,28 +138,50 @@ class DelayedEvents:
         for number, bodies in enumerate(_split(events)):
             self._objects.put(f"{folder}{number:06}", json.dumps(bodies).encode(), "application/json")
 
-    def _list_oldest(self) -> Iterator[tuple[str, str]]:
-        """Yield each tenant ID with the key of its oldest batch, without listing the others."""
+    def _list_tenants(self) -> Iterator[str]:
+        """Yield the tenant IDs that have events, with one request for each."""
         after = ""
-        while key := next(self._objects.keys(_FOLDER, after), ""):
-            tenant_id = unquote(key.removeprefix(_FOLDER).partition("/")[0][1:])
-            yield tenant_id, key
+        while key := next(self._objects.keys(DELAYED_EVENTS, after), ""):
+            tenant_id = unquote(key.removeprefix(DELAYED_EVENTS).partition("/")[0][1:])
+            yield tenant_id
             after = f"{_folder_of(tenant_id)}~"
 
-    def _load(self, key: str) -> _Batch:
-        return _Batch(key, deque(body.encode() for body in json.loads(self._objects.get(key) or "[]")))
+    def _load(self, tenant_id: str) -> _Batch:
+        """Return a tenant's oldest events."""
+        keys, batch, size = (
+            islice(self._objects.keys(_folder_of(tenant_id)), _BATCH_OBJECTS),
+            _Batch([], deque()),
+            0,
+        )
+        with self._system.executor(_THREADS, TASK) as pool:
+            while group := list(islice(keys, _THREADS)):
+                for key, stored in zip(group, pool.map(self._objects.get, group), strict=True):
+                    batch.keys.append(key)
+                    batch.unsent.extend(body.encode() for body in json.loads(stored or "[]"))
+                    size += len(stored or "")
+                    if len(batch.unsent) >= _BATCH_EVENTS or size >= _BATCH_BYTES:
+                        return batch
+        return batch
 
     def _send(self, batch: _Batch, count: int, send: Callable[[Message], None]) -> None:
         for _ in range(count):
             send(Message(body=batch.unsent[0], content_type=STRUCTURED))
             batch.unsent.popleft()
         if not batch.unsent:
-            self._objects.delete(batch.key)
+            with self._system.executor(_THREADS, TASK) as pool:
+                list(pool.map(self._objects.delete, batch.keys))
+            batch.keys.clear()
+
+
+def discard(objects: ObjectStore, tenant_id: str) -> None:
+    """Delete the waiting events of a stage. Raises DependencyUnavailable."""
+    for key in list(objects.keys(_folder_of(tenant_id))):
+        objects.delete(key)
 
 
 def _folder_of(tenant_id: str) -> str:
     """Return a tenant's folder. Without tenant isolation, the ID may be empty or any string."""
-    return f"{_FOLDER}_{quote(tenant_id[:200], safe='', errors='replace')}/"
+    return f"{DELAYED_EVENTS}_{quote(tenant_id[:200], safe='', errors='replace')}/"
 
 
 def _split(events: Sequence[Message]) -> Iterator[list[str]]:

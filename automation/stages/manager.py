@@ -15,6 +15,7 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
+from automation.calls import delayed_events
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.events.configuration import Configuration
@@ -206,8 +207,11 @@ class StageManager:
                 )
 
     async def _delete_leftovers(self, tenant_id: str) -> None:
-        """Release the images that an ended stage keeps for later builds, and delete its dead letters."""
+        """Release the images that an ended stage keeps for later builds, and delete its waiting events."""
         await self._threads.run(partial(self._deps.built_images.forget, tenant_id), requester(tenant_id))
+        await self._threads.run(
+            partial(delayed_events.discard, self._deps.objects, tenant_id), requester(tenant_id)
+        )
         await self._delete_dead_letters(tenant_id)
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:

@@ -21,6 +21,9 @@ CONTEXT_KEYS: Final = "build-context/*"
 RECORD_KEYS: Final = ("builds/*", "runs/*", "logs/*")
 """Keys of builds, failed invocations and function logs in the context bucket. Builds cannot read them."""
 
+OWN_IMAGE_KEYS: Final = "builds/own-images/*"
+"""Keys of the images that the image cleanup tracks. The control plane deletes no other records."""
+
 PROVENANCE_KEYS: Final = "provenance/*"
 """Keys of provenance records in the context bucket."""
 
@@ -109,6 +112,7 @@ def service_policy(places: Places) -> Manifest:
             _allow("ReadSource", ["s3:GetObject"], [f"{source}/*"]),
             _allow("KeepContexts", [*write, "s3:DeleteObject"], [f"{context}/{CONTEXT_KEYS}"]),
             _allow("KeepBuilds", write, [f"{context}/{keys}" for keys in RECORD_KEYS]),
+            _allow("ForgetImages", ["s3:DeleteObject"], [f"{context}/{OWN_IMAGE_KEYS}"]),
             _allow("KeepProvenance", write, [f"{context}/{PROVENANCE_KEYS}"]),
             _allow("KeepStates", [*write, "s3:DeleteObject"], [f"{state}/*"]),
             _allow("KnowVersions", ["s3:GetBucketVersioning"], [state]),

@@ -4,6 +4,7 @@ import itertools
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from fnmatch import fnmatch
 from typing import IO
 
 from automation.errors import DependencyUnavailable, SourceNotFound
@@ -15,6 +16,7 @@ from automation.source.code import Code, Member
 from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
 from components import naming, stages
+from components.manifests import iam
 from tests.automation.fakes import Fake
 
 
@@ -113,6 +115,8 @@ class MemoryObjects(Fake):
             return body is not None
 
     def delete(self, key: str) -> None:
+        is_protected = any(fnmatch(key, keys) for keys in (*iam.RECORD_KEYS, iam.PROVENANCE_KEYS))
+        assert not is_protected or fnmatch(key, iam.OWN_IMAGE_KEYS), f"the IAM role cannot delete {key}"
         with self._lock:
             self.objects.pop(key, None)
 

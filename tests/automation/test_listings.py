@@ -79,7 +79,7 @@ async def test_other_tenants_failures_do_not_hide_runs(objects, store):
 def test_runs_of_an_earlier_release_are_listed_once(objects, store):
     store.add([failure(QUIET, 1), failure(QUIET, 3)])
     for key in list(objects.keys("runs/tenants/")):
-        objects.delete(key)
+        del objects.objects[key]
     store.add([failure(QUIET, 2)])
     assert [run.entry.event.id for run in store.page(Query(third_party_id="acme")).runs] == ["e3", "e2", "e1"]
 

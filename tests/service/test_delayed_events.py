@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from unittest.mock import Mock
 
 import pytest
 
@@ -29,13 +30,13 @@ def world(make):
     return world
 
 
-async def respond(world, tenant, count):
+async def respond(world, tenant, count, status=202):
     """Deliver a response with events, as the Broker does."""
     events = [{"specversion": "1.0", "type": "item.found", "data": number} for number in range(count)]
     message = structured(
         f"{NEWER}response.success", {"result": {"body": events}}, thirdpartyid=tenant, holdsevents="true"
     )
-    assert (await Client(world.app).post_event(message, "/foreign-events")).status_code == 202
+    assert (await Client(world.app).post_event(message, "/foreign-events")).status_code == status
 
 
 async def wait(world, seconds):
@@ -50,7 +51,7 @@ def published(world, tenant):
 
 
 def stored(world):
-    return list(world.objects.keys("runs/delayed-events/"))
+    return list(world.objects.keys("delayed-events/"))
 
 
 async def test_events_above_the_quota_follow_at_its_rate(world):
@@ -75,6 +76,38 @@ async def test_backlog_holds_up_neither_other_tenants_nor_its_own_senders(world)
     assert published(world, "shop") == list(range(1200))
     order = structured("order.paid", {}, source="ci")
     assert (await client_for(world, ACME).post_event(order, "/events")).status_code == 202
+
+
+async def test_many_small_responses_drain_at_the_rate_of_the_quota(world):
+    for _ in range(60):
+        await respond(world, "acme", 1)
+        await respond(world, "shop", MAX_IMMEDIATE_EVENTS + 1)
+
+    await wait(world, 0.1)
+    assert len(published(world, "shop")) == 60 * (MAX_IMMEDIATE_EVENTS + 1)
+    await wait(world, 6)
+    assert (len(published(world, "acme")), stored(world)) == (60, [])
+
+
+async def test_redelivered_response_stores_its_events_once(world):
+    world.starts.error = DependencyUnavailable("the Broker is away")
+    await respond(world, "shop", 100, status=503)
+    world.starts.error = None
+    await asyncio.sleep(60)  # The circuit breaker closes.
+    await respond(world, "shop", 100)
+
+    await wait(world, 1)
+
+    assert published(world, "shop") == list(range(100))
+
+
+async def test_failed_deletion_publishes_nothing_again(world, monkeypatch):
+    await respond(world, "shop", 100)
+    monkeypatch.setattr(world.objects, "delete", Mock(side_effect=DependencyUnavailable("access denied")))
+
+    await wait(world, 1)
+
+    assert published(world, "shop") == list(range(100))
 
 
 async def test_few_events_are_not_stored(world):
