@@ -132,6 +132,14 @@ class SecretRotation:
             raise ApprovalDenied(reason)
         if not all(stages.includes(scope, function.third_party_id) for function in change.gated):
             raise ApprovalDenied(f"{change.id} also changes functions that this token cannot access")
+        staged = await self._secrets.inspect(
+            change.owner, lambda data: secret_values.staged_keys(data, change.id)
+        )
+        if missing := sorted({*change.keys} - {*staged}):
+            raise InvalidEvent(
+                f"cannot approve {change.id}: the Secret no longer has its value of {', '.join(missing)}, "
+                "because the Secret was replaced or the key was changed; store the value again"
+            )
         approved = replace(change, decided_by=sender.name, expires_at=self._deps.clock() + _MAX_RESTART_TIME)
         applied = await self._apply(change, await self._with_restarts(approved))
         self._deps.gates.counts.add(approval_gate_tracker.APPROVED)
@@ -157,7 +165,7 @@ class SecretRotation:
         references = {f"{secret_name_of(owner)}/{key}" for key in keys}
         return [
             Restart(
-                function=FunctionId(entry["third_party_id"], entry["parser_id"]),
+                function=FunctionId.from_json(entry),
                 was_failing=any(
                     condition["reason"] == Reason.REVISION_FAILED
                     for condition in entry["status"]["conditions"]

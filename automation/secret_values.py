@@ -54,16 +54,24 @@ def restored_keys(data: Data) -> dict[str, str]:
 
 def write(data: Data, values: Mapping[str, bytes | None]) -> Data:
     """Set keys without keeping their previous values. None deletes a key."""
-    kept = _without(data, (_PREVIOUS, _RESTORED), keys=values)
-    return {name: value for name, value in {**kept, **values}.items() if value is not None}
+    return _set(_without(data, (_NEXT,), keys=values), values)
 
 
 def stage(data: Data, change: str, values: Data) -> Data:
-    """Add the values of a change, without giving them to any function."""
-    staged = dict(data)
+    """Add the values of a change, without giving them to any function.
+
+    Like `write`, it drops the staged values of earlier changes. One that was interrupted would otherwise
+    overwrite the key when it continues.
+    """
+    staged = dict(_without(data, (_NEXT,), keys=values))
     for key, value in values.items():
         staged |= {f"{_NEXT}.{change}.{key}": value, f"{_DIGEST}.{change}.{key}": _digest(value)}
     return staged
+
+
+def staged_keys(data: Data, change: str) -> list[str]:
+    """Return the keys for which a change has a value that is not current yet."""
+    return sorted(_find(data, _NEXT, change))
 
 
 def activate(data: Data, change: str) -> Data:
@@ -78,7 +86,7 @@ def activate(data: Data, change: str) -> Data:
         for key in staged
         if (name := inherited.get(key, key)) in data
     }
-    written = write(data, {key: data[name] for key, name in staged.items()})
+    written = _set(data, {key: data[name] for key, name in staged.items()})
     return {**_without(written, (_NEXT,), change=change), **previous}
 
 
@@ -96,12 +104,17 @@ def restore(data: Data, change: str, time: str) -> Data:
     """Give the restorable keys their previous values."""
     previous, keys = _find(data, _PREVIOUS, change), restorable_keys(data, change)
     marks = {f"{_RESTORED}.{change}.{key}": time.encode() for key in keys}
-    return {**write(data, {key: data[previous[key]] for key in keys}), **marks}
+    return {**_set(data, {key: data[previous[key]] for key in keys}), **marks}
 
 
 def discard(data: Data, change: str) -> Data:
     """Delete the values that a change has kept."""
     return _without(data, (_NEXT, _PREVIOUS, _DIGEST), change=change)
+
+
+def _set(data: Data, values: Mapping[str, bytes | None]) -> Data:
+    kept = _without(data, (_PREVIOUS, _RESTORED), keys=values)
+    return {name: value for name, value in {**kept, **values}.items() if value is not None}
 
 
 def _split(name: str) -> tuple[str, str, str] | None:

@@ -23,7 +23,12 @@ def protect_permanent_stages(authenticate: Admit, automation: Automation) -> Adm
         is_change = policy.method not in ("GET", "HEAD")
         # The route itself rejects a stage that the holder cannot access, without revealing it.
         if holder and holder.temporary_only and is_change and holder.may_access(tenant_id):
-            check_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))
+            await require_temporary(automation, tenant_id)
         return recheck
 
     return admit
+
+
+async def require_temporary(automation: Automation, tenant_id: str) -> None:
+    """Reject a limited token's change of a permanent stage. Raises PlatformError."""
+    check_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))

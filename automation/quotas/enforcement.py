@@ -69,7 +69,7 @@ class TenantQuotas:
     def read_functions(self, tenant: str) -> dict[FunctionId, Amounts]:
         """Return the recorded usage of the functions of a tenant, or of all. Raises PlatformError."""
         return {
-            FunctionId(entry["third_party_id"], entry["parser_id"]): quota_usage.from_list_entry(entry)
+            FunctionId.from_json(entry): quota_usage.from_list_entry(entry)
             for entry in self._functions.summaries(tenant)
         }
 

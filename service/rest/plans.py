@@ -28,6 +28,7 @@ from service.request_context import RequestContext
 from service.responses import JSONResponse
 from service.rest import parameters
 from service.routing import Endpoint
+from service.temporary_only import require_temporary
 from service.tenant_scope import select_tenant
 
 MAX_REASON_CHARACTERS: Final = 2048
@@ -92,6 +93,8 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
     automation, context = service.automation, request.state.context
     plan_id = await resolve_plan_id(automation, request)
     if change := await find_secret_change(automation, plan_id):
+        if request.state.holder.temporary_only:
+            await require_temporary(automation, change.owner.third_party_id)
         change = await automation.secret_rotation.approve(change, request.state.holder.sender, context.tenant)
         effect = (
             "new instances get the new value" if change.skips_restarts else "its functions are restarting"

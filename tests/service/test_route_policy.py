@@ -94,8 +94,6 @@ REQUIRED_PERMISSIONS = {
         POST /tenants/{third_party_id}/secrets
         PUT /functions/{third_party_id}/{parser_id}/secrets/{key}
         DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
-        POST /functions/{third_party_id}/{parser_id}/secrets
-        POST /tenants/{third_party_id}/secrets
         PUT /tenants/{third_party_id}/secrets/{key}
         DELETE /tenants/{third_party_id}/secrets/{key}
         DELETE /stages/{third_party_id}

@@ -2,9 +2,11 @@
 
 import asyncio
 import json
+from unittest.mock import Mock
 
 import pytest
 
+from automation import secret_values
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import FunctionId, Kind
@@ -276,6 +278,29 @@ async def test_gate_holds_the_value_until_another_user_approves(gated):
         [("secret.request", "amy", None), ("secret.set", "amy", "root")],
         [("secret.set", "amy", "root"), ("secret.request", "amy", None)],  # the clock stands still
     )
+
+
+async def test_change_whose_values_are_gone_cannot_be_approved(gated):
+    change = await gated.submit(KEY="new")
+    del gated.secret_storage.values[SECRET, f"next.{change['id']}.KEY"]
+
+    response = await client_for(gated).post(f"/plans/{change['id']}/approve")
+
+    assert (response.status_code, "store the value again" in response.text) == (400, True)
+    assert gated.revisions() == [1, 1]
+
+
+@pytest.mark.parametrize("restart", [True, False])
+async def test_interrupted_change_does_not_overwrite_a_later_value(world, restart, monkeypatch):
+    client = client_for(world, ACME)
+    with monkeypatch.context() as patch:
+        patch.setattr(secret_values, "activate", Mock(side_effect=DependencyUnavailable("no response")))
+        assert (await client.post(PATH, json={"values": {"KEY": "first"}})).status_code == 503
+
+    await client.post(PATH, json={"values": {"KEY": "second"}, "restart": restart})
+    await world.settle()
+
+    assert world.values == OLD | {"KEY": b"second"}
 
 
 async def test_restoration_needs_no_approval(gated):

@@ -7,7 +7,9 @@ import pytest
 
 from automation import stored_tokens
 from automation.audit_log import AuditLog
+from automation.events.model import FunctionId
 from automation.outbox.outbox import CircuitBreaker, GuardedSink
+from automation.secret_changes import SecretChange, Status
 from components.settings import token_rules
 from service import routing
 from service.token_creators import Creators, holder_of_line
@@ -269,6 +271,29 @@ def test_longest_chain_resolves_and_fits_into_a_config_map():
 
     assert Creators([root], tokens).resolve(tokens[ids[-1]]).sorted_permissions == [*DEPLOYS, "data"]
     assert len(stored_tokens._format_document(records, creators)) < 2**20
+
+
+async def test_limited_token_cannot_approve_secrets_of_a_permanent_stage(world):
+    await deploy_all(world, "acme..pr-main/app")
+    [token] = await create_chain(
+        world, TOKEN, "ci", tenant="acme..pr-*", rights=["approve"], temporary_only=True
+    )
+    function, now = FunctionId("acme..pr-main", "app"), world.clock()
+    change = SecretChange(
+        id=f"plan-{'0' * 32}",
+        owner=function,
+        keys=("KEY",),
+        status=Status.PARKED,
+        at=now,
+        expires_at=now,
+        by="amy",
+        gated=(function,),
+    )
+    await world.automation.secret_rotation._park(change)
+
+    response = await client_for(world, token["token"]).post(f"/plans/{change.id}/approve")
+
+    assert (response.status_code, "limited to temporary" in response.text) == (403, True)
 
 
 async def test_limited_token_and_its_tokens_change_only_temporary_stages(world, terminal):
