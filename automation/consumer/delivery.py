@@ -38,6 +38,8 @@ The rest keeps the queue moving while those hang.
 _MAX_DIRECT_BYTES: Final = 32 * 2**20
 _MAX_HELD_BYTES: Final = 2 * _MAX_DIRECT_BYTES
 """Limits of the events from the events queue: those being delivered, and all that are in memory."""
+_POSTPONE_STEP: Final = 3
+"""The step of the backoff after which an event whose function has no known name is tried again."""
 _MAX_JITTER_FACTOR: Final = 1.5
 """Maximum jitter factor of a retry delay.
 
@@ -153,7 +155,9 @@ class Deliveries:
         if destination.settings_url:
             settings = await self._settings.get(destination.settings_url)
             if destination.fallback and not settings.has_default_name:
-                # While the name is unknown, a failed attempt is better than one at another function.
+                if settings.has_default_name is None and await self._postpone(received, destination):
+                    return
+                # A failed attempt is better than one at another function.
                 destination = destination.fallback
             if settings.durable:
                 destination = self._config.routes.durable_destination(destination)
@@ -232,6 +236,15 @@ class Deliveries:
         if is_stored:
             self._metrics.count_retry(destination.receiver)
         return is_stored
+
+    async def _postpone(self, received: Received, destination: Destination) -> bool:
+        """Let an event wait until its function's name is known. That does not count as an attempt."""
+        progress = messages.read_progress(received.message, self._system.now().timestamp())
+        copy = messages.copy_for_route(
+            received.message, destination.route, progress if progress.retries else None
+        )
+        queue, delay = self._queues.select_retry(_POSTPONE_STEP), self._config.backoff_seconds(_POSTPONE_STEP)
+        return await self._enqueue(received, copy, queue, expiration_ms=round(1000 * delay))
 
     async def _defer(self, received: Received, destination: Destination, queue: str) -> None:
         progress = messages.read_progress(received.message, self._system.now().timestamp())

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections import OrderedDict
+from http import HTTPStatus
 from typing import Final, NamedTuple
 
 from automation.consumer.http_client import HttpClient
@@ -26,8 +27,8 @@ class FunctionSettings(NamedTuple):
     """Maximum number of concurrent deliveries, in all replicas together."""
     durable: bool = False
     """Whether the events go to the control plane, which starts a run."""
-    has_default_name: bool = False
-    """Whether the function is known to have its default name, which may otherwise be another function's."""
+    has_default_name: bool | None = None
+    """Whether it has its default name, which may otherwise be another function's. None if unknown."""
 
 
 class FunctionSettingsCache:
@@ -73,6 +74,8 @@ class FunctionSettingsCache:
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):
             max_age = _UNKNOWN_MAX_AGE_SECONDS
+            if response.status == HTTPStatus.NOT_FOUND and settings.has_default_name is None:
+                settings = settings._replace(has_default_name=False)
         self._entries[url] = settings, self._system.monotonic() + max_age
         if len(self._entries) > _MAX_FUNCTIONS:
             self._entries.popitem(last=False)

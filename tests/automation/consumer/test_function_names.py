@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.delivery import Deliveries, Received
+from automation.consumer.messages import read_progress
 from automation.consumer.queues import WaitingQueues
 from automation.events.model import FunctionId
 from components.manifests.function import START_EVENT, start_source
@@ -22,13 +23,14 @@ FALLBACK = PRODUCTION.renamed().name
     default=(PRODUCTION, Response(200, SETTINGS), PRODUCTION.name),
     renamed=(PRODUCTION, Response(200, SETTINGS | {"renamed_to": FALLBACK}), FALLBACK),
     no_such_function=(PRODUCTION, Response(404), FALLBACK),
-    unavailable=(PRODUCTION, Response(503), FALLBACK),
+    unavailable=(PRODUCTION, Response(503), None),
+    saturated=(PRODUCTION, Response(429), None),
     plain_name=(FunctionId("acme", "hello"), Response(503), "lambda-acme-hello"),
 )
 async def test_name_that_receives_an_event(function, settings, name):
     attributes = {"type": START_EVENT, "source": start_source(function.third_party_id)}
     headers = {f"ce-{key}": value for key, value in (attributes | {"subject": function.parser_id}).items()}
-    paths = []
+    paths, publisher = [], AsyncMock()
 
     def respond(request):
         paths.append(request.path)
@@ -39,8 +41,10 @@ async def test_name_that_receives_an_event(function, settings, name):
         urls = {"foreign_events_url": server.url, "function_url": f"{server.url}/{{name}}"}
         routes = replace(ROUTES, service_url=server.url, **urls)
         config = DispatcherConfig(queue="events", routes=routes)
-        deliveries = Deliveries(WaitingQueues("events", 1), AsyncMock(), Mock(), config, Mock(), REAL)
+        deliveries = Deliveries(WaitingQueues("events", 1), publisher, Mock(), config, Mock(), REAL)
         await deliveries.start(Received(Mock(), "events", 7, message(headers=headers)))
         deliveries.close()
 
-    assert [path for path in paths if path.startswith("/lambda-")] == [f"/{name}"]
+    assert [path for path in paths if path.startswith("/lambda-")] == ([f"/{name}"] if name else [])
+    postponed = [read_progress(call.args[0], 0).retries for call in publisher.publish.call_args_list]
+    assert postponed == ([] if name else [0])
