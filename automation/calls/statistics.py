@@ -11,7 +11,7 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.requesters import requester
+from automation.requesters import PLATFORM, requester
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
 
@@ -119,7 +119,7 @@ class InvocationStatistics:
         if query is None or query.is_stale:
             self._queries = {key: cached for key, cached in self._queries.items() if not cached.is_stale}
             previous = query.result if query else None
-            task = asyncio.create_task(self._readers.run(read, requester()))
+            task = asyncio.create_task(self._readers.run(read, requester() if key else PLATFORM))
             query = self._queries[key] = _CachedQuery(task, previous, self._system)
         await asyncio.wait((query.task,), timeout=MAX_WAIT_SECONDS)
         if query.task.done():

@@ -16,6 +16,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
+from automation.requesters import PLATFORM, acting_as
 from components import stages
 from service import VERSION
 from service.dependencies import ServiceDependencies
@@ -53,7 +54,10 @@ class EnvironmentStatus:
     async def observe(self, tenant: str = "") -> EnvironmentObservations:
         """Return the result of a recent check. With a tenant, omit the functions of others."""
         if self._running_check is None and time.monotonic() - self._checked_at > CACHE_SECONDS:
-            self._running_check = asyncio.create_task(self._check())
+            with acting_as(
+                PLATFORM
+            ):  # Everyone gets the result, so it must not depend on one tenant's share.
+                self._running_check = asyncio.create_task(self._check())
         if self._running_check:
             # The check continues for other requests if this one is cancelled.
             await asyncio.wait([self._running_check])
