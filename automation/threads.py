@@ -46,6 +46,11 @@ class FairSemaphore(Generic[_Key]):
         """The largest number of slots that can be in use."""
         return self._slots + self._reserved
 
+    @property
+    def total_in_use(self) -> int:
+        """The number of slots that are in use."""
+        return self._total
+
     def slots_in_use(self, tenant: str) -> int:
         """Return how many slots a tenant holds."""
         with self._lock:

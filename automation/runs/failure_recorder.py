@@ -34,7 +34,7 @@ from automation.runs.store import (
     failure_signature,
     sample_failures,
 )
-from automation.runs.tenant_memory import TenantMemory
+from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 
 INTERVAL_SECONDS: Final = 10.0
@@ -101,10 +101,10 @@ class FailureRecorder:
         self._stored = defaultdict[FunctionId, Counter[object]](Counter)
         """The failures that were stored at once in this interval, by function and signature."""
         self._deferred = defaultdict[FunctionId, list[_PodEntry]](list)
-        self._failure_memory = TenantMemory(MAX_BYTES)
+        self._failure_memory = FairSemaphore[None](MAX_BYTES // 2)
         self._successes: list[tuple[Origin, Sequence[bytes]]] = []
         self._previous_successes: list[tuple[Origin, Sequence[bytes]]] = []
-        self._success_memory = TenantMemory(MAX_BYTES // 2)
+        self._success_memory = FairSemaphore[None](MAX_BYTES // 4)
 
     def add_failures(self, origin: Origin, lines: Sequence[bytes]) -> None:
         """Store or buffer the records of failed invocations."""
@@ -133,7 +133,7 @@ class FailureRecorder:
         """Buffer the records of successful invocations, which may be retries."""
         size = sum(map(len, lines)) + _LINE_BYTES * len(lines)
         with self._lock:
-            if lines and self._success_memory.reserve(origin.function.owner, size):
+            if lines and self._success_memory.acquire(origin.function.owner, size):
                 self._successes.append((origin, lines))
 
     def end_interval(self) -> int:
@@ -143,7 +143,7 @@ class FailureRecorder:
         """
         with self._lock:
             deferred, self._deferred = self._deferred, defaultdict(list)
-            self._failure_memory = TenantMemory(MAX_BYTES)
+            self._failure_memory = FairSemaphore[None](MAX_BYTES // 2)
             self._stored.clear()
         map_in_context(self._threads, lambda item: self._store_sample(*item), deferred.items())
         if self._successes or self._previous_successes:
@@ -162,7 +162,7 @@ class FailureRecorder:
             fitting = [
                 (entry, pod)
                 for entry, pod in failures
-                if self._failure_memory.reserve(function.owner, _size(entry))
+                if self._failure_memory.acquire(function.owner, _size(entry))
             ]
             if fitting:
                 self._deferred[function] += fitting
@@ -222,7 +222,7 @@ class FailureRecorder:
         with self._lock:
             batches = [*self._previous_successes, *self._successes]
             self._previous_successes, self._successes = self._successes, []
-            self._success_memory = TenantMemory(MAX_BYTES // 2)
+            self._success_memory = FairSemaphore[None](MAX_BYTES // 4)
             unresolved = {
                 function: {run: known.failed_at[run] for run in known.unresolved}
                 for function, known in self._failed_runs.items()

@@ -18,7 +18,7 @@ from automation.logs.sources import revision_of
 from automation.runs.batches import Origin, parse_entries
 from automation.runs.invocation_history import MAX_INVOCATIONS, InvocationRecord, parse_sample
 from automation.runs.record import milliseconds
-from automation.runs.tenant_memory import TenantMemory
+from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 
 STORE_SECONDS: Final = 60.0
@@ -75,7 +75,7 @@ class HistoryBuffer:
     def __init__(self, system: System = REAL) -> None:
         self._system = system
         self._lock = system.lock()
-        self._memory = TenantMemory(MAX_BYTES)
+        self._memory = FairSemaphore[None](MAX_BYTES // 2)
         self._waiting: dict[FunctionId, BufferedHistory] = {}
         """The function that has waited longest is first."""
         self._storing: dict[FunctionId, BufferedHistory] = {}
@@ -93,7 +93,7 @@ class HistoryBuffer:
             return 0
         summary_bytes, sample_bytes = _size(summaries), _size(samples)
         with self._lock:
-            if not self._memory.reserve(tenant, summary_bytes + sample_bytes):
+            if not self._memory.acquire(tenant, summary_bytes + sample_bytes):
                 return len(summaries) + len(samples)
             buffer = self._buffer_of(origin.function)
             buffer.summaries += [(origin, line) for line in summaries]
@@ -122,7 +122,7 @@ class HistoryBuffer:
         """Return up to `limit` functions whose history should be stored, or all if memory is scarce."""
         now = self._system.monotonic()
         with self._lock:
-            if self._memory.is_scarce:
+            if self._memory.total_in_use > MAX_BYTES // 4:  # A tenant may be halfway to its limit.
                 return list(self._waiting)
             self._rested_at = {function: at for function, at in self._rested_at.items() if at > now}
             latest = now + (STORE_BURST - 1) * STORE_SECONDS
