@@ -4,13 +4,19 @@ import heapq
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby, islice
-from typing import Final
+from typing import Final, Protocol
 
-from automation.ports import ObjectStore
 from components import stages
 
 MAX_SCANNED: Final = 5000
 """Maximum number of keys that one list or count reads from an index."""
+
+
+class Bucket(Protocol):
+    """The part of `ports.ObjectStore` that lists need, without that module's heavy imports."""
+
+    def keys(self, prefix: str, after: str = "") -> Iterator[str]:
+        """Yield the keys with a prefix that come after the key `after`, in ascending order."""
 
 
 class Scan:
@@ -50,7 +56,7 @@ class TimeIndex:
         """Return the folder of a tenant."""
         return f"{self.by_tenant}{tenant}/"
 
-    def read(self, objects: ObjectStore, scope: str, after: str = "") -> Iterator[str]:
+    def read(self, objects: Bucket, scope: str, after: str = "") -> Iterator[str]:
         """Yield the names of all tenants, or of the tenant of a scope, that follow the name `after`."""
         tenant, shared = stages.owner_of(scope), read_names(objects, self.shared, after)
         if not tenant:
@@ -61,7 +67,7 @@ class TimeIndex:
         return (name for name, _ in groupby(merged))
 
 
-def read_names(objects: ObjectStore, folder: str, after: str = "") -> Iterator[str]:
+def read_names(objects: Bucket, folder: str, after: str = "") -> Iterator[str]:
     """Yield the keys in a folder, without the folder, that follow the name `after`."""
     return (key.removeprefix(folder) for key in objects.keys(folder, folder + after if after else ""))
 
@@ -72,7 +78,7 @@ def tenant_prefixes(folder: str, scope: str) -> tuple[str, ...]:
     return (f"{folder}{tenant}{stages.SEPARATOR}", f"{folder}{tenant}/") if tenant else (folder,)
 
 
-def first_keys_per_folder(objects: ObjectStore, prefix: str, limit: int) -> Iterator[str]:
+def first_keys_per_folder(objects: Bucket, prefix: str, limit: int) -> Iterator[str]:
     """Yield the first `limit` keys of each innermost folder. Skipping the others takes one request."""
     after = ""
     while True:
