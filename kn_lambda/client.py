@@ -200,7 +200,7 @@ class Service:
                 should_retry
                 and backoff.pause(self._retry_reason(response, path), retry_after_seconds(response))
             ):
-                raise self._response_error(response, path)
+                raise self.response_error(response, path)
 
     def send(self, event: Mapping[str, Any], *, accept: tuple[int, ...] = ()) -> Response:
         """Send an event, with the same ID in every attempt. Raises CommandError.
@@ -259,6 +259,17 @@ class Service:
             return ""
         return str(response.field("version") or "")
 
+    def explain_token_scope(self, tenant_id: str) -> str:
+        """Return why the token cannot access a tenant ID, or "" if it can or if that is unknown."""
+        try:
+            scope = self._request_once("GET", self._target("/whoami", {}), None, {}).field("tenant") or ""
+        except (OSError, http.client.HTTPException):
+            return ""
+        if stages.includes(scope, tenant_id):
+            return ""
+        allowed, target = targets.describe_scope(scope), targets.describe_target(tenant_id)
+        return f"your token can access only {allowed}, not {target}"
+
     def _stream(self, path: str, query: Mapping[str, object], last_id: str) -> Iterator[tuple[str, str, str]]:
         headers = {"Accept": _EVENT_STREAM_MEDIA_TYPE, **({"Last-Event-ID": last_id} if last_id else {})}
         with contextlib.closing(self._endpoint.connection(_RESPONSE_TIMEOUT_SECONDS)) as connection:
@@ -278,7 +289,7 @@ class Service:
             raise (
                 wrong_server_error(buffered, self.url)
                 if buffered.status < 400
-                else self._response_error(buffered, path)
+                else self.response_error(buffered, path)
             )
 
     def _request_once(
@@ -310,23 +321,33 @@ class Service:
         url = urljoin(self.url, target.partition("?")[0])
         return Response(response.status, headers, response.read(), f"{method} {url}")
 
-    def _response_error(self, response: Response, path: str) -> CommandError:
+    def response_error(self, response: Response, path: str) -> CommandError:
         """Return the error for a response. It mentions a version mismatch if that may be the cause."""
         error = error_from_response(response, path)
         error.message = _UNKNOWN_FUNCTION.sub(
-            lambda match: match[0] + self._suggest_name(match[1]), error.message
+            lambda match: match[0] + self._explain_unknown_function(match[1]), error.message
         )
+        if response.status == 401 and self.settings.token.lower().startswith("bearer "):
+            source = self.settings.origins.get("token", "unknown")
+            message = f"the token starts with `Bearer` (source: {source})"
+            return CommandError(
+                message, error.status, "remove that prefix; kn-lambda adds it to each request"
+            )
         note = version_mismatch(self.version()) if response.is_unsupported else ""
         return CommandError(f"{error.message}\n  {note}", error.status, error.hint) if note else error
 
-    def _suggest_name(self, name: str) -> str:
-        """Return a "did you mean" hint for an unknown function, or "" if no name is similar."""
-        target = self._target("/functions", {"third_party_id": name.partition("/")[0], "limit": 100})
+    def _explain_unknown_function(self, name: str) -> str:
+        """Return a note about the token's scope or a similar name, or "" if neither applies."""
+        tenant_id = name.partition("/")[0]
+        target = self._target("/functions", {"third_party_id": tenant_id, "limit": 100})
         try:
-            page = self._request_once("GET", target, None, {}).json()
-            names = [name_of(function) for function in page["functions"]]
+            functions = self._request_once("GET", target, None, {}).field("functions") or ()
+            names = [name_of(function) for function in functions]
         except (OSError, http.client.HTTPException, TypeError, CommandError):
             return ""
+        is_visible = any(other.startswith(f"{tenant_id}/") for other in names)
+        if not is_visible and (reason := self.explain_token_scope(tenant_id)):
+            return f" ({reason})"
         matches = get_close_matches(name, [other for other in names if other != name], 1, cutoff=0.8)
         return f" (did you mean {matches[0]}?)" if matches else ""
 

@@ -589,6 +589,10 @@ _FLAG_TYPO_RATIO = 0.7
 _STAGE_NAMES = ("production", "staging")
 """Stages that other tools select with a flag of their own, such as `--prod`."""
 _TOKEN_COMMANDS = ("login", "context set")
+KEY_ONLY_MESSAGE = (
+    "pass only the key, not the value: arguments are visible to other users and are saved in the "
+    "shell history"
+)
 
 
 class Option(NamedTuple):
@@ -620,6 +624,12 @@ class Parser(argparse.ArgumentParser):
                 message = (  # The arguments are not repeated, because one of them may be a token.
                     "unrecognized arguments; to provide a token, set KN_LAMBDA_TOKEN, or pass it on standard "
                     "input to `login` or to `context set --token-stdin`"
+                )
+            elif command == "secret set":  # Any other argument may be the value.
+                names = [flag for flag in flags if flag.startswith("--")]
+                suggestion = self._suggest_flag(names[0][2:]) if names else ""
+                message = " ".join(["unrecognized arguments", *names]) + (
+                    suggestion or f"; {KEY_ONLY_MESSAGE}"
                 )
             elif flags:
                 message += self._suggest_flag(flags[0].lstrip("-"))

@@ -137,7 +137,9 @@ def _stage_warnings(manifest: Manifest) -> Iterator[str]:
     """
     if key := suggest_key(manifest.overrides, manifest.stage):
         yield manifest.describe_problem(
-            f"stages.{key}", f"stages has no entry for the stage {manifest.stage}; did you mean {key}?"
+            f"stages.{key}",
+            f"stages.{key} does not apply to the stage {manifest.stage}, which has no entry; if they are the "
+            "same stage, correct the entry's name or --stage",
         )
     for key, reason in find_unapplied_keys(manifest.overrides, manifest.stage):
         yield manifest.describe_problem(f"stages.{key}", f"stages.{key} {reason}")

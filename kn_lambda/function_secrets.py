@@ -11,7 +11,6 @@ from automation import secret_values
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.responses import error_from_response
 
 _MAX_ATTEMPTS: Final = 5
 
@@ -129,7 +128,7 @@ class ServiceSecret:
         if response.is_unsupported:
             raise _Unsupported("the control plane is too old to manage secrets; upgrade it", Exit.UNREACHABLE)
         if response.status != 200:
-            raise error_from_response(response, owner.path)
+            raise service.response_error(response, owner.path)
         self._keys: list[str] = response.json()["keys"]
         self.restored: Mapping[str, str] = response.field("restored") or {}
 

@@ -1,5 +1,7 @@
 """Finds arguments and variables that have no effect, and so let a command fall back to a default."""
 
+import re
+from argparse import ArgumentParser
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any, Final
@@ -9,7 +11,17 @@ from kn_lambda.flags import list_options
 _PREFIX: Final = "KN_LAMBDA_"
 _VARIABLES: Final = ("SERVER", "TOKEN", "TENANT", "THIRD_PARTY", "CONTEXT", "STAGE")
 _SYNONYMS: Final = {"URL": "SERVER", "API_TOKEN": "TOKEN", "ENV": "STAGE", "ENVIRONMENT": "STAGE"}
+_MISSPELLED_PREFIX: Final = re.compile(r"KN(?:ATIVE)?_?(?:LAMBDA_?)?(\w+)")
 _TYPO_RATIO: Final = 0.75
+_TARGET_FLAGS: Final = (
+    "--stage",
+    "--tenant",
+    "--name",
+    "--context",
+    "--server",
+    "--kube-context",
+    "--namespace",
+)
 _UNREPORTED_FLAGS: Final = ("--stage", "--ttl", "--reason")
 """An empty value of these is either an error or harmless."""
 
@@ -29,6 +41,17 @@ def find_empty_arguments(command: str, arguments: Sequence[str]) -> Iterator[str
             yield f"{name} is empty; check for an unset shell variable"
 
 
+def find_repeated_flags(command: str, arguments: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each flag that selects several targets, of which only the last one applies."""
+    parser = ArgumentParser(add_help=False, allow_abbrev=False)
+    for option in list_options(command).values():
+        if flag := next((name for name in option.names if name in _TARGET_FLAGS), ""):
+            parser.add_argument(*option.names, dest=flag, action="append", default=[])
+    for flag, values in vars(parser.parse_known_args(arguments)[0]).items():
+        if ignored := [value for value in values if value != values[-1]]:
+            yield f"{flag} is repeated: {values[-1]} applies, and {', '.join(ignored)} is ignored"
+
+
 def find_ignored_variables(env: Mapping[str, str]) -> Iterator[str]:
     """Yield a warning for each variable that is empty, misspelled or contradicted by another one."""
     values = {name.removeprefix(_PREFIX): value for name, value in env.items() if name.startswith(_PREFIX)}
@@ -41,6 +64,11 @@ def find_ignored_variables(env: Mapping[str, str]) -> Iterator[str]:
                 yield f"{_PREFIX}{name} is ignored; did you mean {_PREFIX}{meant}?"
         elif not value.strip() and name != "STAGE":  # An empty stage is an error.
             yield f"{_PREFIX}{name} is empty and is ignored"
+    for name in sorted(env):
+        if not name.startswith(_PREFIX) and (match := _MISSPELLED_PREFIX.fullmatch(name.upper())):
+            meant = _SYNONYMS.get(match[1], match[1])
+            if meant in _VARIABLES and meant not in values:
+                yield f"{name} is ignored; did you mean {_PREFIX}{meant}?"
     if values.get("TENANT") and values.get("THIRD_PARTY") not in (None, "", values["TENANT"]):
         yield f"{_PREFIX}TENANT is ignored, because {_PREFIX}THIRD_PARTY names another tenant"
 

@@ -58,12 +58,12 @@ def _dispatch(argv: list[str]) -> int:
         return env(arguments)
     from kn_lambda.flags import build_parser
     from kn_lambda.hints import program_name, remember_invocation
-    from kn_lambda.ignored_input import find_empty_arguments
+    from kn_lambda.ignored_input import find_empty_arguments, find_repeated_flags
     from kn_lambda.output import Output
 
     args = build_parser(command, program_name(sys.argv[0])).parse_intermixed_args(arguments)
     remember_invocation(args)
-    for warning in find_empty_arguments(command, arguments):
+    for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
         Output(colour=args.color).warn(warning)
     if not {"name", "names", "build", "all"}.isdisjoint(vars(args)):
         from kn_lambda.function_names import fill_default_name, reject_other_tenant

@@ -5,8 +5,11 @@ input is rejected if that is certain, and gets a warning if it is likely. No mes
 """
 
 import codecs
+import contextlib
 import io
+import os
 import re
+import stat
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -28,8 +31,33 @@ _LIKELY_MISTAKES: Final = (
     (r"null|undefined|None|\*{3,}|<[^<>\n]*>", "looks like a placeholder"),
     (r".*\r.*", "has Windows line ends (CR)"),
     (r"-----BEGIN [^\n]*", "is a PEM block without line breaks"),
+    (r"-[neE]{1,2} .*", "starts with an option of `echo`, which some shells print; use `printf %s`"),
 )
 """Patterns of whole values that are valid, but are rarely what the user meant."""
+_SUSPICIOUS_LINES: Final = (
+    (
+        r"^[ \t]*(\$ )?(\S*/)?(kn-lambda|kubectl|echo|printf|sleep|curl|cd|exit|git|make|npm|pulumi) (?![=:])"
+        r"|^[ \t]*(done|fi|exit)$",
+        "has a shell command; if a script is on standard input, pass the value with | or < FILE",
+    ),
+    (
+        r": (No such file or directory|(command )?not found|Permission denied|Is a directory)\b"
+        r"|\A\s*((?i:error|fatal|usage): |Error from server|An error occurred|Traceback \()",
+        "looks like an error message",
+    ),
+)
+"""Patterns of lines that come from the shell or from a failed command."""
+
+
+def check_standard_input(warn: Warn) -> None:
+    """Warn if standard input is a file that another program, such as a shell, has begun to read."""
+    with contextlib.suppress(OSError):
+        descriptor = sys.stdin.fileno()
+        if stat.S_ISREG(os.fstat(descriptor).st_mode) and os.lseek(descriptor, 0, os.SEEK_CUR):
+            warn(
+                "standard input is the rest of a partly read file, such as a script or the input of a loop; "
+                "give this command its own input with | or < FILE"
+            )
 
 
 def parse_value(key: str, data: bytes, warn: Warn) -> str:
@@ -49,6 +77,8 @@ def read_env_file(name: str, warn: Warn) -> dict[str, str]:
     values: dict[str, str] = {}
     problems: list[str] = []
     label = "standard input" if name == "-" else name
+    if name == "-":
+        check_standard_input(warn)
     for key, value, original, has_error in parse_stream(io.StringIO(_read_text(name, label))):
         statement = original.string.lstrip()
         place = f"{label}:{original.line + original.string.removesuffix(statement).count(chr(10))}"
@@ -111,6 +141,7 @@ def _check(key: str, data: bytes, warn: Warn) -> str:
 
 def _find_likely_mistakes(key: str, value: str) -> Iterator[str]:
     yield from (text for pattern, text in _LIKELY_MISTAKES if re.fullmatch(pattern, value, re.DOTALL))
+    yield from (text for pattern, text in _SUSPICIOUS_LINES if re.search(pattern, value, re.MULTILINE))
     if re.search(rf"^(export )?{key}=", value, re.MULTILINE):
         yield f"includes `{key}=`; to store the values of a .env file, use `secret import`"
     if value.lstrip().startswith("{") and not value.rstrip().endswith("}"):

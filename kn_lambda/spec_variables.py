@@ -69,6 +69,23 @@ def find_variable_problems(spec: Mapping[str, Any], path: str) -> Iterator[tuple
         yield f"{path}.secrets", f"{path}.secrets must be a list of names"
 
 
+def find_platform_names(names: Collection[str]) -> Iterator[str]:
+    """Yield a warning for each variable whose name belongs to the platform or to the CLI."""
+    from components import stages
+    from components.manifests.function_variables import RESERVED
+
+    for name in names:
+        if name == stages.VARIABLE:
+            yield (
+                f"{name} is set by the platform in stages, and never in production; a function with its own "
+                "value may act as if it ran in another stage"
+            )
+        elif name.startswith("KN_LAMBDA_"):
+            yield f"{name} has the prefix of the CLI's own settings; check that a function should get it"
+        elif name in RESERVED:
+            yield f"{name} is reserved by the platform, so no function can set a variable with that name"
+
+
 def _secret_problem(key: Any, earlier_keys: Collection[Any], variables: Collection[str]) -> str:
     from automation.functions.texts import VARIABLE_NAME
     from components.manifests.function_variables import RESERVED, reserved_name_message

@@ -5,8 +5,10 @@ own. Only a command that finds its target in a file or in data calls `announce_t
 """
 
 import contextlib
+import re
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
@@ -26,6 +28,12 @@ _CREATING_COMMANDS: Final = ("deploy", "plan", "secret set", "secret import")
 """The commands that create their stage and tenant if these do not exist, and their previews."""
 _NO_ACCESS_STATUSES: Final = (401, 403, 404, 405)
 """The token or the release of the control plane rules out a lookup. The command itself reports that."""
+_PRODUCTION_WORDS: Final = (stages.PRODUCTION, "prod", "prd", "live")
+_NON_PRODUCTION_WORDS: Final = (
+    *("staging", "stage", "stg", "preview", "sandbox", "qa", "uat", "test", "testing"),
+    *("dev", "development", "local", "example", "sample"),
+)
+"""Words in the name of a .env file that say what its values are for."""
 
 
 def announce_arguments(service: "Service", args: Namespace) -> None:
@@ -43,7 +51,7 @@ def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) 
     """Print the tenant and the stage of tenant IDs or full function names, each once.
 
     A doubtful target needs a confirmation on a terminal, and gets a warning elsewhere. Raises CommandError if
-    the user declines.
+    the user declines. `args.has_doubtful_target` then tells the command not to suggest further steps there.
     """
     output = _create_output(args)
     for tenant_id in dict.fromkeys(name.partition("/")[0] for name in names):
@@ -51,8 +59,11 @@ def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) 
         doubts = list(_find_contradictions(service.settings, tenant_id))
         if args.command in _CREATING_COMMANDS:
             doubts += _check_existence(service, args, tenant_id)
+        if args.command == "secret import":
+            doubts += _check_file_name(service, args, tenant_id)
         for doubt in doubts:
             output.warn(doubt)
+            args.has_doubtful_target = True
         if doubts and not args.plan and can_prompt(args, output):
             question = sanitize(f"continue with {describe_target(tenant_id)}")
             confirm(question, Namespace(**{"yes": False, **vars(args)}), output)
@@ -62,6 +73,12 @@ def describe_target(tenant_id: str) -> str:
     """Return the tenant and the stage of a tenant ID in words."""
     tenant, stage = stages.split_tenant(tenant_id)
     return f"{f'tenant {tenant}' if tenant else 'no tenant'}, stage {stage or stages.PRODUCTION}"
+
+
+def describe_scope(scope: str) -> str:
+    """Return the tenants and the stages that a token can access in words."""
+    tenant, _, stage = scope.partition(stages.SEPARATOR)
+    return f"{f'tenant {tenant}' if tenant else 'all tenants'}, {f'stage {stage}' if stage else 'all stages'}"
 
 
 def _create_output(args: Namespace) -> Output:
@@ -115,6 +132,25 @@ def _find_contradictions(settings: Settings, tenant_id: str) -> Iterator[str]:
         yield f"--tenant is {settings.tenant_flag}, but this command acts on the tenant {tenant}"
 
 
+def _check_file_name(service: "Service", args: Namespace, tenant_id: str) -> Iterator[str]:
+    """Yield a warning if a file for another stage goes to production, or the reverse."""
+    path, stage = Path(args.file), stages.stage_of(tenant_id)
+    words = re.findall(r"[a-z0-9]+", (path.parent.name if path.name == ".env" else path.name).lower())
+
+    def find_in_name(names: Iterable[str]) -> str:
+        return next((name for name in names if f"-{name}-" in f"-{'-'.join(words)}-"), "")
+
+    if find_in_name([stage] if stage else _PRODUCTION_WORDS):
+        return
+    if stage:
+        other = find_in_name(_PRODUCTION_WORDS)
+    else:
+        listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages", ())
+        other = find_in_name([*(entry["stage"] for entry in listed), *_NON_PRODUCTION_WORDS])
+    if other:
+        yield f"{args.file} has `{other}` in its name, but this command acts on {stage or stages.PRODUCTION}"
+
+
 def _check_existence(service: "Service", args: Namespace, tenant_id: str) -> list[str]:
     """Announce a new tenant or stage. Return a warning for each name that resembles another one."""
     listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages")
@@ -144,7 +180,9 @@ def _find_resemblances(
 ) -> Iterator[str]:
     """Yield a warning if the tenant or the stage resembles one that has functions."""
     own_stages = [entry["stage"] for entry in deployed if entry["tenant"] == tenant]
-    if not own_stages and (similar := find_similar(tenant, (entry["tenant"] for entry in deployed))):
+    if not own_stages and tenant in (stages.PRODUCTION, *(entry["stage"] for entry in deployed)):
+        yield f"the tenant {tenant} {state}; did you mean --stage {tenant}?"
+    elif not own_stages and (similar := find_similar(tenant, (entry["tenant"] for entry in deployed))):
         yield f"the tenant {tenant} {state}; did you mean {similar}?"
     if stage and resembles_production(stage):
         yield (

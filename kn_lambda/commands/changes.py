@@ -135,8 +135,15 @@ def rollback(args: Namespace, output: Output) -> int:
     target, started_at = str(args.revision or args.event), time.monotonic()
     with connect_service(args) as service:
         name, data = service.qualify_name(args.name), {"revision": target} if target else {}
-        may_widen = _may_become_public(service.get(function_path(name))) and not args.plan
-        warning = _confirm_wider_access(service, name, data, args, output) if may_widen else ""
+        function = service.get(function_path(name))
+        may_widen = _may_become_public(function) and not args.plan
+        warning = _warn_of_wider_access(service, name, data, args, output) if may_widen else ""
+        if replaced := ", ".join(_find_replaced_secrets(function, target)):
+            output.warn(
+                f"this rollback replaces the secret {replaced} with the plain value that the revision had"
+            )
+        if (warning or replaced) and not args.plan and can_prompt(args, output):
+            confirm(f"roll back {name}", args, output)
         reply = send_change(service, "function.rollback", data, args, name)
         if warning and "notes" in reply:  # The warning was already printed before the rollback.
             reply["notes"] = [note for note in reply["notes"] if note != warning]
@@ -151,6 +158,21 @@ def rollback(args: Namespace, output: Output) -> int:
         return status
 
 
+def _find_replaced_secrets(function: Mapping[str, Any], target: str) -> list[str]:
+    """Return the variables that are secrets now, and are plain in the revision that a rollback restores."""
+    target = target or str(function.get("rollback_revision"))
+    revisions = function.get("revisions", ())
+    matches = [
+        revision
+        for field in ("revision", "event_id", "build_id", "content_hash")
+        for revision in reversed(revisions)
+        if revision.get(field) and str(revision[field]) == target
+    ]
+    plain = matches[0]["configuration"].get("env", ()) if matches else ()
+    secrets = function.get("configuration", {}).get("secrets", ())
+    return [secret["name"] for secret in secrets if secret["name"] in plain]
+
+
 def _may_become_public(function: Mapping[str, Any]) -> bool:
     """Return whether a rollback could restore a public revision.
 
@@ -162,22 +184,16 @@ def _may_become_public(function: Mapping[str, Any]) -> bool:
     )
 
 
-def _confirm_wider_access(
+def _warn_of_wider_access(
     service: Service, name: str, data: dict[str, str], args: Namespace, output: Output
 ) -> str:
-    """Warn if a rollback widens access from the internet, and return the warning.
-
-    On a terminal, ask for confirmation and raise CommandError if the user declines. Scripts only get the
-    warning.
-    """
+    """Warn if a rollback widens access from the internet, and return the warning."""
     dry_run = Namespace(**{**vars(args), "plan": True, "plan_id": ""})
     widening = send_change(service, "function.rollback", data, dry_run, name).get("widens_access")
     if not widening:
         return ""
     warning = f"this rollback widens access: {widening}"
     output.info(sanitize(warning))
-    if can_prompt(args, output):
-        confirm(f"roll back {name}", args, output)
     return warning
 
 

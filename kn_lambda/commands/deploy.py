@@ -1,10 +1,11 @@
 """`deploy` and `plan`: build and deploy a folder as a function, or show what that would change."""
 
 import contextlib
+import re
 import shlex
 import time
 from argparse import Namespace
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,13 +23,20 @@ from kn_lambda.function_yaml import read_manifest
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
 from kn_lambda.plans import notes_of, print_reply, send_change
-from kn_lambda.spec_variables import expand_secrets, reference_secret, variables_as_list, variables_of
+from kn_lambda.spec_variables import (
+    expand_secrets,
+    find_platform_names,
+    reference_secret,
+    variables_as_list,
+    variables_of,
+)
 from kn_lambda.targets import announce_targets
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
 EVENT_TYPE: Final = "service.update"
 """This event type preserves settings that it does not specify. `function.deploy` would reset them."""
+_SECRET_FLAG: Final = re.compile(r"[^=]+(=[a-z0-9][a-z0-9.-]*/[\w.-]+)?")
 
 
 def deploy(args: Namespace, output: Output, shared: Service | None = None) -> int:
@@ -205,6 +213,11 @@ def _unset_paths(args: Namespace) -> list[str]:
 def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> dict[str, Any]:
     """Return the spec with the flags applied. `function_secret` is where `secret set` writes."""
     variables = {**variables_of(spec.get("env")), **_parse_pairs(args.env, "--env", "KEY=VALUE")}
+    if not all(map(_SECRET_FLAG.fullmatch, args.secret)):  # Do not print it, because it may have the value.
+        raise CommandError(
+            "invalid --secret: expected KEY, or KEY=SECRET/ENTRY; store the value with `secret set`",
+            Exit.USAGE_ERROR,
+        )
     secrets = [entry if "=" in entry else f"{entry}={function_secret}/{entry}" for entry in args.secret]
     for name, reference in _parse_pairs(secrets, "--secret", "KEY, or KEY=SECRET/ENTRY").items():
         secret, _, key = reference.partition("/")
@@ -283,6 +296,8 @@ def prepare_deployment(
     if "file" in data["layers"] and Path(args.folder).is_dir():
         for warning in find_warnings(Path(args.folder), _stage_of(name)):
             output.warn(warning)
+    for warning in _check_variables(args, service, name, data["layers"]):
+        output.warn(warning)
     require_secrets(args, service, name, data["layers"], output)
     if "file" in data["layers"]:
         secrets, missing = resolve_secrets(service, name, data["spec"].get("secrets") or ())
@@ -300,6 +315,36 @@ def prepare_deployment(
     if "durable" in code:  # Detected in the code.
         data["layers"]["file"] |= {"durable": code["durable"]}
     return name, data, excluded
+
+
+def _check_variables(
+    args: Namespace, service: Service, name: str, layers: Mapping[str, Any]
+) -> Iterator[str]:
+    """Yield warnings about names of the platform, flags that hide a secret, and flags without an effect."""
+    file, from_flags = layers.get("file", {}), variables_of(layers["flags"].get("env"))
+    # As in a container's `env`, a plain value is a scalar, and a reference to a Secret is a mapping.
+    in_file = {key: {} for key in file.get("secrets") or ()} | variables_of(file.get("env"))
+    # A function may need the CLI's other settings, so those in function.yaml are taken as intended.
+    yield from find_platform_names(
+        [key for key in in_file | from_flags if key in (*from_flags, stages.VARIABLE)]
+    )
+    plain = [key for key, value in from_flags.items() if not isinstance(value, Mapping)]
+    unset = [key for key in args.unset if key in in_file]
+    current = _fetch_current_variables(service, name) if plain or unset else {}
+    for key in plain:
+        is_listed = isinstance(in_file.get(key), Mapping)
+        if is_listed or isinstance(current.get(key), Mapping):
+            yield (
+                f"--env replaces the secret {key} with a plain variable, which is visible in the function's "
+                f"revisions and which `secret set` does not change\n  to use the secret again, deploy with "
+                f"{'--unset' if is_listed else '--secret'} {key}"
+            )
+    for key in unset:
+        if isinstance(current.get(key, {}), Mapping) or current[key] == str(in_file[key]):
+            yield (
+                f"{key} stays set, because function.yaml has it and --unset only undoes --env and --secret; "
+                "remove it from the file"
+            )
 
 
 def _parse_image(name: str) -> dict[str, str]:

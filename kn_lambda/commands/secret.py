@@ -5,12 +5,13 @@ Each function has one Secret, and each stage of a tenant has one that its functi
 """
 
 import contextlib
+import re
 import shlex
 from argparse import Namespace
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME, secret_command
 from components import stages
@@ -19,35 +20,50 @@ from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands import secret_rotation
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.flags import KEY_ONLY_MESSAGE
 from kn_lambda.function_names import folder_of, name_of, require_tenant
-from kn_lambda.function_secrets import FunctionSecret, SecretOwner, open_secret
+from kn_lambda.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, summarize_names
+from kn_lambda.spec_variables import find_platform_names
 
 References = Mapping[str, Collection[str]]
 """The `SECRET/KEY` that each function of a stage uses, by the function's full name."""
 
+_CONVENTIONAL_KEY: Final = re.compile(r"[A-Z][A-Z0-9_]+")
+_MAX_INSPECTED_FUNCTIONS: Final = 20
+"""The function list has no plain variables, so finding them takes one request for each function."""
+
 
 def set_value(args: Namespace, output: Output) -> int:
     """Store a value from a prompt or standard input, and restart the functions that use it."""
+    if _CONVENTIONAL_KEY.fullmatch(args.name) and args.name in _listed_secrets(Path()):
+        raise CommandError(f"{args.name} is a key in function.yaml; {KEY_ONLY_MESSAGE}", Exit.USAGE_ERROR)
     if "=" in args.key:
         raise CommandError(
-            "pass only the key, not the value: arguments are visible to other users and are saved in the "
-            "shell history",
-            Exit.USAGE_ERROR,
-            _format_command(args, "set", args.key.partition("=")[0]),
+            KEY_ONLY_MESSAGE, Exit.USAGE_ERROR, _format_command(args, "set", args.key.partition("=")[0])
         )
-    if not VARIABLE_NAME.fullmatch(args.key):
+    if not VARIABLE_NAME.fullmatch(args.key):  # Do not print it, because it may be the value.
         raise CommandError(
-            f"invalid environment variable name {args.key!r}: use only letters, digits and _",
+            "the key is an invalid environment variable name: use only letters, digits and _",
             Exit.USAGE_ERROR,
         )
     rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
         secret = open_secret(args, service, _find_owner(args, service))
         references = _check_target(service, secret, [args.key], output)
-        data = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
+        label = f"value for {args.key}"
+        if _CONVENTIONAL_KEY.fullmatch(args.name) and secret.owner.full_name not in references:
+            label = "value"  # The second argument may be the value.
+            output.warn(f"{args.name} is taken as a function, but looks like a key; {KEY_ONLY_MESSAGE}")
+            if not args.plan and prompts.can_prompt(args, output):
+                question = f"store a secret for the function {args.name}"
+                prompts.confirm(question, Namespace(**vars(args), yes=False), output)
+        secret_input.check_standard_input(output.warn)
+        data = prompts.read_secret(label, may_ask=not args.no_input)
         value = secret_input.parse_value(args.key, data, output.warn)
+        if all(f"{secret.owner.tenant}/{word.rpartition('/')[2]}" in references for word in value.split()):
+            output.warn(f"the value of {args.key} consists of function names, like the input of a loop")
         fields = {"key": args.key, **secret_input.measure(value)}
         return _store(service, secret, {args.key: value}, references, fields, args, output)
 
@@ -98,7 +114,8 @@ def _store(
     if not (is_parked or args.no_wait):
         change = secret_rotation.wait(service, change, rollout.deadline(args.timeout), output)
     status = secret_rotation.report(service, change, args, output)
-    _explain_unused(secret.owner, values, references, args, output)
+    hidden = _warn_of_plain_variables(service, secret.owner, values, references, args, output)
+    _explain_unused(secret.owner, [key for key in values if key not in hidden], references, args, output)
     restarts = secret_rotation.describe_restarts(change, args)
     output.result(
         {"secret": secret.name, **fields, "status": change["status"], "restarts": restarts}, "", names
@@ -138,17 +155,12 @@ def _check_target(
             if function["third_party_id"] == owner.tenant and function["phase"] != "deleted"
         }
     if owner.function and references and owner.full_name not in references:
-        similar = _suggest(owner.function, [name.partition("/")[2] for name in references])
+        similar = _suggest_function(owner, references)
         (output.warn if similar else output.info)(f"{owner.full_name} is not deployed{similar}")
-    if owner.function:
-        used = list(references.get(owner.full_name, ()))
-    else:
-        used = [
-            entry for each in references.values() for entry in each if entry.startswith(f"{secret.name}/")
-        ]
-    known = {reference.partition("/")[2] for reference in used}
+    for warning in find_platform_names(keys):
+        output.warn(warning)
     for key in keys:
-        if key not in known and (similar := _suggest(key, known.difference(keys))):
+        if similar := _suggest_key(owner, key, keys, references):
             output.warn(f"no function uses {key}{similar}")
         for name in () if owner.function else references:
             own = SecretOwner(*name.split("/"))
@@ -160,10 +172,53 @@ def _check_target(
     return references
 
 
+def _suggest_function(owner: SecretOwner, references: References) -> str:
+    names = [name.partition("/")[2] for name in references]
+    return "" if owner.function in ("", *names) else _suggest(owner.function, names)
+
+
+def _suggest_key(owner: SecretOwner, key: str, keys: Collection[str], references: References) -> str:
+    """Return a suggestion if no function uses a key, but one uses a similar key that is not in `keys`."""
+    if owner.function:
+        used = list(references.get(owner.full_name, ()))
+    else:
+        prefix = f"{owner.secret_name}/"
+        used = [entry for each in references.values() for entry in each if entry.startswith(prefix)]
+    known = {reference.partition("/")[2] for reference in used}
+    return "" if key in known else _suggest(key, known.difference(keys))
+
+
 def _suggest(name: str, candidates: Collection[str]) -> str:
     by_lower_case = {candidate.lower(): candidate for candidate in candidates}
     matches = get_close_matches(name.lower(), by_lower_case, n=1, cutoff=0.8)
     return f"; did you mean {by_lower_case[matches[0]]}?" if matches else ""
+
+
+def _warn_of_plain_variables(
+    service: Service,
+    owner: SecretOwner,
+    keys: Collection[str],
+    references: References,
+    args: Namespace,
+    output: Output,
+) -> set[str]:
+    """Warn about the keys that a function has as plain variables, and return them."""
+    hidden, stored = set[str](), {f"{owner.secret_name}/{key}" for key in keys}
+    names = [name for name, used in references.items() if owner.full_name in ("", name) and stored - {*used}]
+    with contextlib.suppress(CommandError):  # The values are already stored.
+        for name in names[:_MAX_INSPECTED_FUNCTIONS]:
+            function, typed_name = SecretOwner(*name.split("/")), args.name or name
+            plain = service.find(function_path(name)).get("configuration", {}).get("env", ())
+            for key in (key for key in keys if key in plain):
+                hidden.add(key)
+                source = "" if owner.function else f"={owner.secret_name}/{key}"
+                is_listed = key in _listed_secrets(_find_folder(typed_name), function)
+                flag = f"--unset {key}" if is_listed else f"--secret {key}{source}"
+                output.warn(
+                    f"{name} does not get this value, because it has {key} as a plain variable\n"
+                    f"  to use the secret: kn-lambda {_deploy_command(function, typed_name)} {flag}"
+                )
+    return hidden
 
 
 def _explain_unused(
@@ -178,14 +233,18 @@ def _explain_unused(
     for key in overriding:
         output.warn(
             f"{owner.full_name} uses the shared value of {key} until its next deployment\n"
-            f"  to use the new value: kn-lambda {_deploy_command(owner, args)}\n"
+            f"  to use the new value: kn-lambda {_deploy_command(owner, args.name)}\n"
             f"  to change the shared value instead: kn-lambda {secret_command('rm', *owner, key)} && "
             f"kn-lambda {secret_command('set', *shared, key)}"
         )
-    unused = [key for key in unused if key not in overriding]
+    # After a likely typo, the next step would build on the mistake.
+    if "has_doubtful_target" in args or _suggest_function(owner, references):
+        return
+    unused = [key for key in unused if not (key in overriding or _suggest_key(owner, key, keys, references))]
     if unused and owner.function:
-        flags = "".join(f" --secret {key}" for key in unused if key not in _listed_secrets(owner, args))
-        output.info(f"  next: kn-lambda {_deploy_command(owner, args)}{flags}")
+        in_file = _listed_secrets(_find_folder(args.name), owner)
+        flags = "".join(f" --secret {key}" for key in unused if key not in in_file)
+        output.info(f"  next: kn-lambda {_deploy_command(owner, args.name)}{flags}")
     elif unused:
         listed = ", ".join(unused)
         output.info(
@@ -193,17 +252,21 @@ def _explain_unused(
         )
 
 
-def _listed_secrets(owner: SecretOwner, args: Namespace) -> list[str]:
-    """Return `spec.secrets` of the function's folder, if that folder is known and valid."""
+def _find_folder(name: str) -> Path:
+    return Path(*shlex.split(folder_of(name)))
+
+
+def _listed_secrets(folder: Path, owner: SecretOwner | None = None) -> list[str]:
+    """Return `spec.secrets` in the owner's stage, if the folder has a valid function.yaml."""
     with contextlib.suppress(CommandError):
-        manifest = read_manifest(Path(*shlex.split(folder_of(args.name))), stages.stage_of(owner.tenant))
+        manifest = read_manifest(folder, stages.stage_of(owner.tenant) if owner else "")
         return (manifest.get("spec") or {}).get("secrets") or []
     return []
 
 
-def _deploy_command(owner: SecretOwner, args: Namespace) -> str:
+def _deploy_command(owner: SecretOwner, name: str) -> str:
     stage = stages.stage_of(owner.tenant)
-    return f"deploy {folder_of(args.name)}" + (f" --stage {stage}" if stage else "")
+    return f"deploy {folder_of(name)}" + (f" --stage {stage}" if stage else "")
 
 
 def list_keys(args: Namespace, output: Output) -> None:
@@ -249,13 +312,14 @@ def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> No
     """Raise CommandError if a function references the key."""
     key, shared = args.key, SecretOwner(owner.tenant)
     if owner.function and key in _keys_in_use(service, owner, owner):
-        deploy = _deploy_command(owner, args)
+        deploy = _deploy_command(owner, args.name)
         hint = f"{deploy} --unset {key}"
-        if key in _listed_secrets(owner, args):
-            hint = (
-                f"remove it from secrets in function.yaml, and run: kn-lambda {deploy}\n  or switch to the "
-                f"shared value first: kn-lambda {deploy} --secret {key}={shared.secret_name}/{key}"
-            )
+        if key in _listed_secrets(_find_folder(args.name), owner):
+            hint = f"remove it from secrets in function.yaml, and run: kn-lambda {deploy}"
+            with contextlib.suppress(CommandError):
+                if key in fetch_keys(service, shared, args.kube_context):
+                    switch = f"{deploy} --secret {key}={shared.secret_name}/{key}"
+                    hint += f"\n  or switch to the shared value first: kn-lambda {switch}"
         raise CommandError(
             f"cannot delete {key}: {owner.full_name} uses it and could not start without it",
             Exit.USAGE_ERROR,

@@ -4,9 +4,10 @@ The control plane restarts the functions, and restores the previous values if th
 restarts itself only if the values bypass that: written to the cluster, or to an older control plane.
 """
 
+import contextlib
 import time
 from argparse import Namespace
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import secret_references
@@ -15,7 +16,7 @@ from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
-from kn_lambda.function_secrets import FunctionSecret, SecretOwner
+from kn_lambda.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
 from kn_lambda.output import Output
 from kn_lambda.plans import other_user_flag
 from kn_lambda.restoration import all_functions
@@ -24,6 +25,7 @@ Change = dict[str, Any]
 """A `SecretChange` of the OpenAPI document."""
 
 _IN_PROGRESS: Final = ("applying", "restarting", "restoring")
+_PLAN_TYPE: Final = "secret.set"
 _POLL_SECONDS: Final = 0.5
 
 
@@ -31,7 +33,13 @@ def store(
     service: Service, secret: FunctionSecret, values: Mapping[str, str], args: Namespace, output: Output
 ) -> Change:
     """Store values, or submit them for approval. Raises CommandError."""
+    superseded = list(_find_pending(service, secret, values)) if isinstance(secret, ServiceSecret) else []
     if change := secret.change(values, restart=not args.no_restart):
+        for other in superseded:
+            output.warn(
+                f"this change supersedes {other['id']}, which is pending approval, and discards its value of "
+                f"{', '.join(other['keys'])}"
+            )
         return change
     output.warn(
         f"{secret} is written directly: no approval gate holds the value, and a failed restart does not "
@@ -51,6 +59,18 @@ def store(
         for name in names
     ]
     return {"id": None, "keys": sorted(values), "status": "applied", "gates": [], "restarts": restarts}
+
+
+def _find_pending(service: Service, secret: FunctionSecret, keys: Collection[str]) -> Iterator[Change]:
+    """Yield the changes of any of these keys that are pending approval."""
+    with contextlib.suppress(CommandError):  # Only a warning depends on the result.
+        for plan in service.paginate("plans", third_party_id=secret.owner.tenant):
+            if plan["type"] == _PLAN_TYPE:
+                change = service.get(build_path("secret-changes", plan["plan_id"]))
+                if (change["secret"], change["status"]) == (secret.name, "parked") and {*keys} & {
+                    *change["keys"]
+                }:
+                    yield change
 
 
 def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) -> list[str]:

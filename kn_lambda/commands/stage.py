@@ -47,12 +47,14 @@ def delete(args: Namespace, output: Output) -> int:
         )
     with connect_service(args) as service:
         tenant = stages.owner_of(require_tenant(service.settings))
-        path = build_path("stages", stages.join_tenant(tenant, name))
+        path = build_path("stages", tenant_id := stages.join_tenant(tenant, name))
         response = service.request("DELETE", path, query={"dry_run": "true"}, accept=(HTTPStatus.NOT_FOUND,))
         if response.is_unsupported:
             raise error_from_response(response, path)
         if response.status == HTTPStatus.NOT_FOUND:
             message = f"stage {name} of tenant {tenant} not found"
+            if reason := service.explain_token_scope(tenant_id):
+                output.warn(f"the stage may exist: {reason}")
             if not args.ignore_not_found:
                 raise CommandError(message, Exit.UNKNOWN, "stage ls")
             output.info(message)

@@ -1,8 +1,10 @@
 """`token create|ls|revoke`: manage API tokens without updating the environment's stack."""
 
+import contextlib
 import json
+import os
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from components import stages
@@ -10,6 +12,8 @@ from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, sanitize, table
+from kn_lambda.settings import Settings, resolve_context, resolve_stage
+from kn_lambda.targets import describe_scope
 
 
 def create(args: Namespace, output: Output) -> None:
@@ -27,6 +31,8 @@ def create(args: Namespace, output: Output) -> None:
             headers={"Content-Type": "application/json"},
             repeatable=False,  # A retry could leave behind a token that nobody has received.
         ).json()
+    for warning in _find_unapplied_selections(token["tenant"] or "", service.settings):
+        output.warn(warning)
     _warn_about_new_token(token, output)
     if args.plan:
         print_dry_run(output, f"{_describe(token)} would be created", token=token)
@@ -34,6 +40,25 @@ def create(args: Namespace, output: Output) -> None:
     output.info(f"created {_describe(token)}")
     output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {sanitize(token['id'])}")
     output.result(token, sanitize(token["token"]), [token["id"]])
+
+
+def _find_unapplied_selections(scope: str, settings: Settings) -> Iterator[str]:
+    """Yield a warning if a token's scope is wider than what other commands would act on."""
+    stage = ""
+    with contextlib.suppress(CommandError):  # An invalid stage is an error only where it applies.
+        stage = resolve_stage({}, os.environ, *resolve_context({"context": settings.context}, os.environ))
+    stage = stage or stages.stage_of(settings.third_party)
+    if stage and stages.SEPARATOR not in scope:
+        yield (
+            f"the selected stage {stage} does not apply to tokens, so this one can access all stages, "
+            f"including {stages.PRODUCTION}; to restrict a token, pass --stage {stage}"
+        )
+    if not scope and settings.origins.get("third_party") == "environment":
+        tenant = stages.owner_of(settings.third_party)
+        yield (
+            f"the selected tenant {tenant} does not apply to tokens, so this one can access all tenants; to "
+            f"restrict a token, pass --tenant {tenant}"
+        )
 
 
 def _warn_about_new_token(token: Mapping[str, Any], output: Output) -> None:
@@ -103,7 +128,13 @@ def revoke(args: Namespace, output: Output) -> None:
         raise CommandError("pass the token's ID, not the token", Exit.USAGE_ERROR, "token ls")
     with connect_service(args) as service:
         path = build_path("tokens", args.token_id)
-        token = service.request("DELETE", path, query={"dry_run": args.plan and "true"}).json()
+        try:
+            token = service.request("DELETE", path, query={"dry_run": args.plan and "true"}).json()
+        except CommandError as error:
+            if error.status != Exit.UNKNOWN:
+                raise
+            message = f"{error.message}\n  this command takes the token's ID, not its name"
+            raise CommandError(message, error.status, "token ls") from error
     descendants = token.get("revoked_with", ())
     names = ", ".join(f"{other['name']} ({other['id']})" for other in descendants)
     others = sanitize(f", with the tokens that it created: {names}") if names else ""
@@ -120,6 +151,6 @@ def revoke(args: Namespace, output: Output) -> None:
 
 
 def _describe(token: Mapping[str, Any]) -> str:
-    scope = f"tenant {token['tenant']}" if token["tenant"] else "all tenants"
+    scope = describe_scope(token["tenant"] or "")
     limit = "; temporary stages only" if token.get("temporary_only") else ""
     return sanitize(f"the token {token['name']} for {scope} ({', '.join(token['rights'])}{limit})")

@@ -40,7 +40,7 @@ def test_missing_values_are_reported_with_their_commands(flags, level, continues
     write_files("f", {"function.yaml": "spec: {secrets: [A, SHARED, B]}"})
     errors = cli(f"{DEPLOY} {flags}").err
     expected = "shop/f lists A in secrets…secret set --shared A --tenant shop\n…secret set shop/f A\n…lists B"
-    assert errors == containing(f"{level}: {expected}") if level else "secret set" not in errors
+    assert errors == containing(f"{level}: {expected}") if level else "no value is stored" not in errors
     assert bool(server.asked("POST")) == continues
 
 

@@ -146,7 +146,7 @@ def test_rejection_by_the_control_plane_has_the_line_of_the_override(command, cl
 )
 def test_warns_about_a_near_miss_of_a_declared_stage(stage, suggestion, tmp_path):
     folder = write_files(tmp_path, {"function.yaml": "stages: {staging: , production: , pr-*: , '*': }"})
-    expected = [containing(f"the stage {stage}; did you mean {suggestion}?")] if suggestion else []
+    expected = [containing(f"stages.{suggestion} does not apply to the stage {stage},")] if suggestion else []
     assert find_warnings(folder, stage) == expected
 
 
