@@ -299,7 +299,8 @@ def remove(args: Namespace, output: Output) -> None:
                 _format_command(args, "ls"),
             )
         _require_unused(service, secret.owner, args)
-        secret.write({args.key: None})
+        with secret_rotation.warn_of_superseded(service, secret, [args.key], output):
+            secret.write({args.key: None})
     if args.plan:
         message = f"{args.key} would be deleted from {secret}"
         print_dry_run(output, message, f"{secret.name}/{args.key}", secret=secret.name, key=args.key)

@@ -33,14 +33,9 @@ def store(
     service: Service, secret: FunctionSecret, values: Mapping[str, str], args: Namespace, output: Output
 ) -> Change:
     """Store values, or submit them for approval. Raises CommandError."""
-    superseded = list(_find_pending(service, secret, values)) if isinstance(secret, ServiceSecret) else []
-    if change := secret.change(values, restart=not args.no_restart):
-        for other in superseded:
-            output.warn(
-                f"this change supersedes {other['id']}, which is pending approval, and discards its value of "
-                f"{', '.join(other['keys'])}"
-            )
-        return change
+    with warn_of_superseded(service, secret, values, output):
+        if change := secret.change(values, restart=not args.no_restart):
+            return change
     output.warn(
         f"{secret} is written directly: no approval gate holds the value, and a failed restart does not "
         "restore the previous one"
@@ -61,15 +56,28 @@ def store(
     return {"id": None, "keys": sorted(values), "status": "applied", "gates": [], "restarts": restarts}
 
 
-def _find_pending(service: Service, secret: FunctionSecret, keys: Collection[str]) -> Iterator[Change]:
-    """Yield the changes of any of these keys that are pending approval."""
+@contextlib.contextmanager
+def warn_of_superseded(
+    service: Service, secret: FunctionSecret, keys: Collection[str], output: Output
+) -> Iterator[None]:
+    """Name the pending changes that a block supersedes by changing these keys."""
+    pending = list(_find_pending(service, secret)) if isinstance(secret, ServiceSecret) else []
+    yield
+    for change in pending:
+        if not set(keys).isdisjoint(change["keys"]):
+            output.warn(
+                f"this change supersedes {change['id']}, which is pending approval, and discards its "
+                f"value of {', '.join(change['keys'])}"
+            )
+
+
+def _find_pending(service: Service, secret: FunctionSecret) -> Iterator[Change]:
+    """Yield the changes of a Secret that are pending approval."""
     with contextlib.suppress(CommandError):  # Only a warning depends on the result.
         for plan in service.paginate("plans", third_party_id=secret.owner.tenant):
             if plan["type"] == _PLAN_TYPE:
                 change = service.get(build_path("secret-changes", plan["plan_id"]))
-                if (change["secret"], change["status"]) == (secret.name, "parked") and {*keys} & {
-                    *change["keys"]
-                }:
+                if (change["secret"], change["status"]) == (secret.name, "parked"):
                     yield change
 
 

@@ -68,6 +68,16 @@ async def test_change_names_the_pending_one_that_it_supersedes(make, connect):
     assert (status, err) == (4, containing(f"supersedes {pending['id']}…its value of ADDED, KEY\n"))
 
 
+async def test_deletion_names_the_pending_change_that_it_supersedes(make, connect):
+    kn = await connect(world := make(Platform, gates=GATED))
+    await world.submit(UNUSED="old")
+    pending = await world.submit(KEY="new", UNUSED="new")
+
+    status, _, err = await kn("secret rm --shared UNUSED")
+
+    assert (status, err) == (0, containing(f"supersedes {pending['id']}…its value of KEY, UNUSED\n"))
+
+
 @pytest.mark.parametrize(
     ("flags", "scope", "warning"),
     [
