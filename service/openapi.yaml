@@ -1557,7 +1557,6 @@ components:
         findings:
           type: array
           items:
-        complete: {type: boolean, description: "False if the search stopped after about 10,000 builds, and older builds may match."}
             type: object
             properties:
               id: {type: string}
@@ -1576,6 +1575,7 @@ components:
         success: {type: boolean}
         builds: {type: array, items: {$ref: '#/components/schemas/Build'}}
         count: {type: integer, minimum: 0}
+        complete: {type: boolean, description: "False if the search stopped after about 10,000 builds, and older builds may match."}
         limit: {type: integer, minimum: 1, maximum: 100, default: 30}
         timestamp: {type: string, format: date-time}
         duration: {type: number, description: Duration of the query in seconds.}
