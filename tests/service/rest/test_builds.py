@@ -47,7 +47,7 @@ async def test_lists_filters_and_reads_builds(world, client):
 
     body = await client.json("/builds")
 
-    assert body.keys() == {"builds", "count", "limit", "success", "timestamp", "duration"}
+    assert body.keys() == {"builds", "count", "complete", "limit", "success", "timestamp", "duration"}
     assert (body["success"], body["count"], body["limit"]) == (True, 2, 30)
     assert {item["status"]: f"/builds/{item['build_id']}" for item in body["builds"]} == paths
     first, second = sorted(item["correlation_id"] for item in body["builds"])
