@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
-from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
-from automation.requesters import requester
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
+from automation.requesters import PLATFORM, acting_as, requester
 from automation.threads import BoundedExecutor
 from components import stages
 from kn_common.state_storage.system import REAL, System
@@ -108,8 +108,9 @@ class StoredTokens:
         self._system = system
         self._threads = BoundedExecutor(2, 16, "token requests are in progress", system)
         self._tokens: Mapping[str, StoredToken] = {}
-        self._read_at = self._failed_at = -math.inf
-        self._reading = asyncio.Lock()
+        self._read_at = self._next_read_at = -math.inf
+        self._reading: asyncio.Task[PlatformError | None] | None = None
+        """The read in progress. A lock would release its waiters one per turn of the event loop."""
 
     @property
     def cached(self) -> Mapping[str, StoredToken]:
@@ -119,22 +120,18 @@ class StoredTokens:
     async def load(self, token_id: str) -> None:
         """Update the cache if it is old or lacks a token. Raises PlatformError, and never uses old data."""
         now = self._system.monotonic()
-        if token_id in self._tokens and now - self._read_at < CACHE_SECONDS:
+
+        def is_current() -> bool:
+            return self._read_at > now or (token_id in self._tokens and now - self._read_at < CACHE_SECONDS)
+
+        if is_current():
+            if now - self._read_at > CACHE_SECONDS / 2:  # Steady requests then never wait for a read.
+                self._start_reading()
             return
-        async with self._reading:
-            if self._read_at > now:  # Another request has read them since.
-                return
-            if self._failed_at > now:
-                raise DependencyUnavailable("cannot read the stored tokens; retry shortly")
-            next_read_at = max(self._read_at, self._failed_at) + MIN_READ_INTERVAL_SECONDS
-            await asyncio.sleep(max(0.0, next_read_at - self._system.monotonic()))
-            started_at = self._system.monotonic()
-            try:
-                self._tokens, self._read_at = await self.read_all(), started_at
-            except DependencyUnavailable as error:
-                self._failed_at = self._system.monotonic()
-                # The sender is not authenticated yet, so only the log gets the cause.
-                raise DependencyUnavailable("cannot read the stored tokens; retry shortly") from error
+        if self._reading:  # It may have started before the token was created.
+            await self._wait_for(self._reading)
+        if not is_current():
+            await self._wait_for(self._start_reading())
 
     async def read_all(self) -> Mapping[str, StoredToken]:
         """Return the current tokens by ID. Raises PlatformError."""
@@ -173,13 +170,39 @@ class StoredTokens:
 
         descendants = await self._update(remove_records, dry_run=False)
         removed = {token_id, *(token.id for token in descendants)}
-        async with self._reading:  # A read in progress may still return the tokens.
-            self._tokens = {key: token for key, token in self._tokens.items() if key not in removed}
+        if self._reading:  # It may still return the tokens.
+            await asyncio.shield(self._reading)
+        self._tokens = {key: token for key, token in self._tokens.items() if key not in removed}
         return descendants
 
     def close(self) -> None:
         """Release threads. The storage stays open."""
         self._threads.close()
+
+    def _start_reading(self) -> asyncio.Task[PlatformError | None]:
+        with acting_as(PLATFORM):  # All tenants wait for this read.
+            self._reading = self._reading or asyncio.create_task(self._read())
+        return self._reading
+
+    async def _read(self) -> PlatformError | None:
+        """Update the cache. An error is returned, because nobody may be waiting for it."""
+        try:
+            await asyncio.sleep(max(0.0, self._next_read_at - self._system.monotonic()))
+            started_at = self._system.monotonic()
+            self._next_read_at = started_at + MIN_READ_INTERVAL_SECONDS
+            self._tokens, self._read_at = await self.read_all(), started_at
+        except PlatformError as error:
+            self._next_read_at = self._system.monotonic() + MIN_READ_INTERVAL_SECONDS
+            return error
+        finally:
+            self._reading = None
+        return None
+
+    @staticmethod
+    async def _wait_for(reading: asyncio.Task[PlatformError | None]) -> None:
+        if error := await asyncio.shield(reading):
+            # The sender is not authenticated yet, so only the log gets the cause.
+            raise DependencyUnavailable("cannot read the stored tokens; retry shortly") from error
 
     async def _update(self, change: Callable[[dict[str, Any], dict[str, str]], T], *, dry_run: bool) -> T:
         def update() -> T:
