@@ -15,6 +15,7 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.ports import NULL_TRACER, Tracer
 from automation.threads import FairSemaphore
+from components.stages import owner_of
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import EventAuthenticator, RequestAuthenticator
 from service.build_results import BuildResultEndpoint
@@ -52,6 +53,7 @@ from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
 from service.settings import AppSettings
 from service.temporary_only import protect_permanent_stages
+from service.throttle import Throttle
 from service.tokens import Tokens
 
 if TYPE_CHECKING:
@@ -78,9 +80,14 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         is_internal = Port.HTTP in ports.roles(request.scope) and not _FORWARDED.intersection(request.headers)
         return await metrics.scrape(request, metrics.full_registry if is_internal else None)
 
+    def charge_returned_events(tenant_id: str, count: int, *, leaves_room: bool) -> int:
+        count = min(count, 1) if throttle.is_throttled(owner_of(tenant_id)) else count
+        return event_quota.charge_available(tenant_id, count, leaves_room=leaves_room)
+
     metrics, health = Metrics(lambda: automation.stats), Health(check)
     event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
-    automation.charge_returned_events = event_quota.charge_available
+    throttle = Throttle()
+    automation.charge_returned_events = charge_returned_events
     service = ServiceDependencies(
         settings=settings,
         automation=automation,
@@ -89,6 +96,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         letters=DeadLetterGateway(settings.dead_letters_url, automation),
         health=health,
         metrics=metrics,
+        throttle=throttle,
         read=functools.partial(
             read_body,
             limit_bytes=settings.max_body_bytes,
@@ -160,9 +168,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
                 RequestAuthenticator(tokens, read_rate, sessions, identities).admit, automation
             ),
             ports,
+            throttle,
         ),
         *routing.build_routes(
-            CONTROL_PLANE_ROUTES, aws_endpoints, durable_sdk_api.create_authenticator(tokens), ports
+            CONTROL_PLANE_ROUTES, aws_endpoints, durable_sdk_api.create_authenticator(tokens), ports, throttle
         ),
     ]
 

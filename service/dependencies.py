@@ -10,6 +10,7 @@ from service.health import Health
 from service.metrics import Metrics
 from service.request_body import ReadBody
 from service.settings import AppSettings
+from service.throttle import Throttle
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,3 +25,4 @@ class ServiceDependencies:
     health: Health
     metrics: Metrics
     read: ReadBody
+    throttle: Throttle

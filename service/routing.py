@@ -1,7 +1,5 @@
 """Builds Starlette routes from endpoints, and enforces their route policies."""
 
-import asyncio
-import contextlib
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
@@ -16,11 +14,12 @@ from starlette.types import Scope
 
 from automation import requesters
 from automation.durable.capability_keys import redact_keys
-from automation.errors import PlatformError, Saturated
+from automation.errors import PlatformError
 from automation.threads import FairSemaphore
 from service.errors import AccessDenied, NotFound
 from service.route_policy import ANONYMOUS, Port, RoutePolicy
 from service.tenant_scope import enforce_scope
+from service.throttle import Throttle
 from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
@@ -38,7 +37,6 @@ RECHECK_AFTER_SECONDS: Final = 1.0
 """
 MAX_TENANT_REQUESTS: Final = 512
 """Requests that a tenant's credentials can have in progress, including long polls and streams."""
-REJECTION_PAUSE_SECONDS: Final = 0.25
 
 
 class MissingRoutePolicy(Exception):
@@ -94,17 +92,23 @@ def build_routes(
     endpoints: Iterable[Endpoint],
     admit: Admit | None = None,
     ports: Ports = SINGLE_PORT,
+    throttle: Throttle | None = None,
 ) -> list[Route]:
     """Return the routes. Anonymous routes need no `admit`. Raises MissingRoutePolicy."""
     policies_by_route = defaultdict[tuple[str, str], list[RoutePolicy]](list)
     for policy in policies:
         policies_by_route[policy.method, policy.path].append(policy)
-    in_progress = FairSemaphore[None](MAX_TENANT_REQUESTS)
+    in_progress, throttle = FairSemaphore[None](MAX_TENANT_REQUESTS), throttle or Throttle()
     return [
         Route(
             endpoint.path,
             _enforce_policy(
-                policies_by_route[endpoint.method, endpoint.path], endpoint, admit, ports, in_progress
+                policies_by_route[endpoint.method, endpoint.path],
+                endpoint,
+                admit,
+                ports,
+                in_progress,
+                throttle,
             ),
             methods=[endpoint.method],
         )
@@ -118,6 +122,7 @@ def _enforce_policy(
     admit: Admit | None,
     ports: Ports,
     in_progress: FairSemaphore[None],
+    throttle: Throttle,
 ) -> Handle:
     """Wrap an endpoint with the checks of its route policy."""
     if not policies:
@@ -141,10 +146,12 @@ def _enforce_policy(
             raise _wrong_port_error(port_roles)
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         started_at = time.monotonic()
-        async with _slowing_rejections():
+        async with throttle.delay_rejections():
             recheck = await admit(request, policy) if admit else None
             enforce_scope(request)
             _count_request(request, in_progress)
+            if await throttle.wait() and recheck:
+                await recheck()
             response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = redact_run_secrets(holder, response)
@@ -164,17 +171,6 @@ def _count_request(request: Request, in_progress: FairSemaphore[None]) -> None:
         request.scope["cleanup"].enter_context(in_progress.hold(tenant, "requests are in progress"))
     elif requesters.is_operator(tenant):
         requesters.act_as(requesters.requester(request.path_params.get("third_party_id", "")))
-
-
-@contextlib.asynccontextmanager
-async def _slowing_rejections() -> AsyncIterator[None]:
-    """Delay a tenant's 429. A client that retries at once would otherwise take the CPU from all others."""
-    try:
-        yield
-    except Saturated:
-        if requesters.is_tenant(requesters.requester()):
-            await asyncio.sleep(REJECTION_PAUSE_SECONDS)
-        raise
 
 
 def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:

@@ -37,6 +37,8 @@ _BATCH_OBJECTS: Final = 64
 _THREADS: Final = 8
 """A batch joins the objects of several responses, which are read and deleted in parallel."""
 _BUSY_SECONDS: Final = 0.1
+_SLOW_SECONDS: Final = 0.5
+"""The interval while few events are allowed. It is the time in which half of a burst becomes free."""
 _LEASE_TIME: Final = datetime.timedelta(seconds=20)
 
 
@@ -84,6 +86,7 @@ class DelayedEvents:
         self._batches: dict[str, _Batch] = {}
         """The batch that is being published, by tenant ID."""
         self._busy_until = clock()
+        self._interval = _BUSY_SECONDS
 
     @contextlib.asynccontextmanager
     async def admit(self, tenant_id: str, events: Sequence[Message]) -> AsyncIterator[Sequence[Message]]:
@@ -109,12 +112,14 @@ class DelayedEvents:
         self._batches = {
             tenant_id: batch for tenant_id, batch in self._batches.items() if tenant_id in waiting
         }
-        return sum(await asyncio.gather(*(self._continue(tenant_id, send) for tenant_id in sorted(waiting))))
+        counts = await asyncio.gather(*(self._continue(tenant_id, send) for tenant_id in sorted(waiting)))
+        self._interval = _BUSY_SECONDS if max(counts) > 1 else _SLOW_SECONDS
+        return sum(counts)
 
     def next_interval(self) -> float | None:
         """Return a shorter interval while events are waiting, or were a moment ago."""
         if self._batches:
-            return _BUSY_SECONDS
+            return self._interval
         return 1.0 if self._clock() < self._busy_until else None
 
     def close(self) -> None:

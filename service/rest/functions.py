@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import time
 import uuid
+from collections import Counter
 from collections.abc import Awaitable, Callable, Container, Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -18,6 +19,7 @@ from automation.events.field_readers import OBJECT_NAME, TENANT_ID, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
+from automation.requesters import requester
 from service.data_access import DataAccess
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound
@@ -26,6 +28,7 @@ from service.rest import parameters
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 from service.tenant_scope import select_tenant
+from service.throttle import Throttle
 
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 
@@ -34,7 +37,7 @@ MAX_WAIT_SECONDS: Final = 30
 POLL_SECONDS: Final = 0.25
 """Interval between reads of a function's record while only one client waits."""
 MAX_READS_PER_SECOND: Final = 20
-"""Limit for reads of function records, for all waiting clients together."""
+"""Limit for reads of function records, for all waiting clients of a tenant together."""
 
 PHASES: Final = tuple(phase.value for phase in Phase)
 
@@ -57,7 +60,9 @@ _RESTORE_PARAMETERS: Final = {"renew": parameters.BOOLEAN}
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation = service.automation
-    long_poll = LongPoll(lambda function: automation.describe(function), lambda: service.health.draining)
+    long_poll = LongPoll(
+        lambda function: automation.describe(function), lambda: service.health.draining, service.throttle
+    )
 
     async def list_functions(request: Request) -> Response:
         query = parse_query(request, request.query_params)
@@ -173,29 +178,32 @@ class LongPoll:
     """Lets clients wait until a function changes, without a thread for each. Not thread-safe.
 
     Other replicas also change functions, so the records are polled, at most MAX_READS_PER_SECOND times a
-    second in total.
+    second for each tenant.
     """
 
-    def __init__(self, describe: Describe, draining: Callable[[], bool]) -> None:
+    def __init__(self, describe: Describe, draining: Callable[[], bool], throttle: Throttle) -> None:
         self._describe = describe
         self._draining = draining
-        self._readers = 0
+        self._throttle = throttle
+        self._readers = Counter[str]()
 
     async def changed(self, function: FunctionId, etags: Container[str], seconds: float) -> Mapping[str, Any]:
         """Return a function once its ETag is not in `etags`, or after `seconds`. Raises NotFound."""
-        deadline = time.monotonic() + seconds
-        self._readers += 1
+        deadline, tenant = time.monotonic() + seconds, requester()
+        self._readers[tenant] += 1
         try:
             description = await require_function(function, self._describe)
             while _etag(description) in etags and not self._draining():
                 remaining = deadline - time.monotonic()
                 if remaining <= 0:
                     break
-                await asyncio.sleep(min(remaining, max(POLL_SECONDS, self._readers / MAX_READS_PER_SECOND)))
+                interval = max(POLL_SECONDS, self._readers[tenant] / MAX_READS_PER_SECOND)
+                await asyncio.sleep(min(remaining, interval))
+                await self._throttle.pause()
                 description = await require_function(function, self._describe)
             return description
         finally:
-            self._readers -= 1
+            self._readers -= Counter([tenant])  # This also removes a count of zero.
 
 
 async def require_function(function: FunctionId, describe: Describe) -> Mapping[str, Any]:

@@ -33,6 +33,7 @@ from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import MAX_REVISION, function_from_path
 from service.routing import Endpoint
+from service.throttle import Throttle
 
 MAX_LINES: Final = 10_000
 MAX_SECONDS: Final = 30 * 24 * 3600
@@ -123,7 +124,9 @@ def log_response(
         after=after,
     )
     access = DataAccess.for_request(service.automation, request)
-    log = _VisibleLog(service.automation.function_logs.open(function, query), function, access)
+    log = _VisibleLog(
+        service.automation.function_logs.open(function, query), function, access, service.throttle
+    )
     return LogResponse(
         log, content_type, _format_events if content_type == EVENTS else _format_text, service.health
     )
@@ -132,12 +135,16 @@ def log_response(
 class _VisibleLog:
     """A function's log, redacted for one reader. Masks are rechecked for each chunk of a stream."""
 
-    def __init__(self, log: Log[LogBatch], function: FunctionId, access: DataAccess) -> None:
+    def __init__(
+        self, log: Log[LogBatch], function: FunctionId, access: DataAccess, throttle: Throttle
+    ) -> None:
         self._log = log
         self._function = function
         self._access = access
+        self._throttle = throttle
 
     async def read(self, patience_seconds: float) -> LogBatch | None:
+        await self._throttle.pause()
         part = await self._log.read(patience_seconds)
         return part and replace(part, lines=tuple(await self._access.lines(self._function, part.lines)))
 

@@ -11,8 +11,10 @@ import pytest
 from automation.events.model import FunctionId, Reply
 from automation.function_stacks import function_list
 from automation.functions.inputs import RolloutObserved
+from automation.requesters import acting_as
 from components import naming
 from service.rest import functions
+from service.throttle import Throttle
 from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
@@ -116,13 +118,28 @@ async def test_long_poll_ends_on_change_or_drain(client, world):
 @pytest.mark.virtual_clock
 async def test_long_polls_share_reads():
     describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
-    waiting, began = functions.LongPoll(describe, lambda: False), time.monotonic()
+    waiting, began = functions.LongPoll(describe, lambda: False, Throttle()), time.monotonic()
 
     await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
 
     assert time.monotonic() - began == pytest.approx(0.3, abs=0.05)
     # One read when each starts and one when each ends. There is no time for more.
     assert describe.await_count <= 2 * 200 + functions.MAX_READS_PER_SECOND
+
+
+@pytest.mark.virtual_clock
+async def test_long_polls_of_one_tenant_do_not_slow_anothers():
+    known, began = MagicMock(**{"__contains__.return_value": True}), time.monotonic()
+    waiting = functions.LongPoll(AsyncMock(return_value={}), lambda: False, Throttle())
+    with acting_as("busy"):
+        busy = asyncio.gather(*(waiting.changed("f", known, 30) for _ in range(200)))
+    await asyncio.sleep(0)
+
+    with acting_as("quiet"):
+        await waiting.changed("g", MagicMock(**{"__contains__.side_effect": [True, False]}), 30)
+
+    assert time.monotonic() - began == pytest.approx(functions.POLL_SECONDS, abs=0.05)
+    await busy
 
 
 @cases(("p1-00002", True), ("p1-00001", False))

@@ -1,0 +1,95 @@
+"""Gives only spare CPU time to a tenant that keeps sending requests after they are rejected.
+
+Slots and rates do not divide the CPU: all requests share one event loop, and all threads one interpreter
+lock. With hundreds of requests in progress, a turn of the loop takes so long that even new connections wait
+for seconds, because the loop accepts one per turn. A tenant that stays within its limits, or that waits after
+a 429, is never throttled.
+"""
+
+import asyncio
+import contextlib
+import time
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
+from typing import Final
+
+from automation.errors import Saturated
+from automation.requesters import is_tenant, requester
+from service.rate_limits import Bucket, Rate, touch
+
+TOLERATED_REJECTIONS: Final = Rate(10, 50)
+THROTTLE_SECONDS: Final = 20.0
+"""How long a tenant stays throttled after its last rejection. It must outlast that rejection's pause."""
+REJECTION_PAUSE_SECONDS: Final = 0.25
+MAX_PAUSE_SECONDS: Final = 10.0
+BUSY_CPU_SHARE: Final = 0.5
+"""The share of one core above which this process has no spare time."""
+BUSY_LAG_SECONDS: Final = 0.005
+"""A slower timer also shows a busy process, whose share may be low because of a CPU limit."""
+MAX_TURN_SECONDS: Final = 0.1
+"""A throttled request starts at least this often, however busy the process is."""
+_PROBE_SECONDS: Final = 0.002
+
+
+@dataclass
+class _Account:
+    rejections: Bucket = field(default_factory=Bucket)
+    throttled_until: float = 0.0
+    queue: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+class Throttle:
+    """Starts the requests of throttled tenants one at a time. Use it from one event loop."""
+
+    def __init__(self, cpu_seconds: Callable[[], float] = time.process_time) -> None:
+        self._cpu_seconds = cpu_seconds
+        self._accounts = OrderedDict[str, _Account]()
+        self._turn = asyncio.Lock()
+        """Only the first request of each tenant waits for this lock, so tenants take turns."""
+        self._last_turn = 0.0, cpu_seconds()
+        """The clock and the process's CPU time when the last request started."""
+
+    def is_throttled(self, tenant: str) -> bool:
+        """Return whether a tenant gets only spare CPU time."""
+        return tenant in self._accounts and time.monotonic() < self._accounts[tenant].throttled_until
+
+    async def pause(self) -> None:
+        """Wait like `wait`, but for a limited time. It is for a request that has started."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(MAX_PAUSE_SECONDS):
+                await self.wait()
+
+    async def wait(self) -> bool:
+        """Wait for the current tenant's turn, if it is throttled. Return whether it is."""
+        if not self.is_throttled(requester()):
+            return False
+        async with self._accounts[requester()].queue, self._turn:
+            await self._wait_for_spare_time()
+            self._last_turn = time.monotonic(), self._cpu_seconds()
+        return True
+
+    @contextlib.asynccontextmanager
+    async def delay_rejections(self) -> AsyncIterator[None]:
+        """Count a tenant's 429 and delay it, because its client may retry at once."""
+        try:
+            yield
+        except Saturated:
+            if is_tenant(requester()):
+                account = touch(self._accounts, requester(), _Account())
+                is_flooding = account.rejections.take(TOLERATED_REJECTIONS, time.monotonic())
+                if is_flooding or self.is_throttled(requester()):
+                    account.throttled_until = time.monotonic() + THROTTLE_SECONDS
+                await asyncio.sleep(REJECTION_PAUSE_SECONDS)
+                await self.pause()
+            raise
+
+    async def _wait_for_spare_time(self) -> None:
+        started_at, cpu_before = self._last_turn
+        while True:
+            probed_at = time.monotonic()
+            await asyncio.sleep(_PROBE_SECONDS)
+            elapsed, lag = time.monotonic() - started_at, time.monotonic() - probed_at
+            is_busy = lag > BUSY_LAG_SECONDS or self._cpu_seconds() - cpu_before > BUSY_CPU_SHARE * elapsed
+            if not is_busy or elapsed >= MAX_TURN_SECONDS:
+                return

@@ -1,0 +1,66 @@
+"""A tenant that ignores rejections gets only spare CPU time."""
+
+import asyncio
+import time
+
+import pytest
+
+from automation.errors import Saturated
+from automation.requesters import OPERATOR, acting_as
+from service import throttle as limits
+from service.throttle import Throttle
+from tests.automation.tables import cases
+
+pytestmark = pytest.mark.virtual_clock
+
+FLOOD = 2 * limits.TOLERATED_REJECTIONS.burst
+
+
+async def reject(throttle, tenant, count):
+    async def request():
+        with acting_as(tenant), pytest.raises(Saturated):
+            async with throttle.delay_rejections():
+                raise Saturated("full")
+
+    await asyncio.gather(*(request() for _ in range(count)))
+
+
+async def start_time(throttle, tenant):
+    with acting_as(tenant):
+        began = time.monotonic()
+        await throttle.wait()
+        return time.monotonic() - began
+
+
+@cases(("acme", FLOOD, True), ("acme", limits.TOLERATED_REJECTIONS.burst, False), (OPERATOR, FLOOD, False))
+async def test_only_a_tenant_with_many_rejections_is_throttled(tenant, rejections, is_throttled):
+    throttle = Throttle(lambda: 0.0)
+    await reject(throttle, tenant, rejections)
+    assert (throttle.is_throttled(tenant), throttle.is_throttled("other")) == (is_throttled, False)
+
+    await asyncio.sleep(limits.THROTTLE_SECONDS)
+    assert not throttle.is_throttled(tenant)
+
+
+@cases((0.1, 0), (1.0, limits.MAX_TURN_SECONDS))
+async def test_throttled_requests_wait_only_while_the_process_is_busy(cpu_share, turn_seconds):
+    throttle = Throttle(lambda: cpu_share * time.monotonic())
+    await reject(throttle, "acme", FLOOD)
+
+    *throttled, other = await asyncio.gather(
+        *(start_time(throttle, name) for name in [*["acme"] * 10, "other"])
+    )
+
+    assert other == pytest.approx(0, abs=0.001)
+    assert 8 * turn_seconds <= max(throttled) <= 10 * turn_seconds + 0.05
+
+
+async def test_throttled_tenants_take_turns():
+    cpu_share = 0
+    throttle = Throttle(lambda: cpu_share * time.monotonic())
+    await asyncio.gather(reject(throttle, "acme", FLOOD), reject(throttle, "other", FLOOD))
+    cpu_share = 1
+
+    *_, other = await asyncio.gather(*(start_time(throttle, name) for name in [*["acme"] * 30, "other"]))
+
+    assert other < 4 * limits.MAX_TURN_SECONDS
