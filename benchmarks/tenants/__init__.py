@@ -1,0 +1,1 @@
+"""`make bench-tenants`: a quiet tenant beside one that abuses every limit."""
