@@ -25,6 +25,7 @@ from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish, wait_until_idle
 from benchmarks.tenants import abuser, api
 from benchmarks.tenants.api import Request
+from components.naming import DELAYED_EVENTS
 from local.api_tokens import tokens_file
 from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY
 from local.processes import PLATFORM, ROOT, SERVICE
@@ -101,7 +102,7 @@ async def discard_backlog(bench: Bench) -> None:
     """Delete the abuser's delayed events. They would take hours, and slow the phases without the abuser."""
     bucket = f"{bench.addresses.storage}/{CONTEXT_BUCKET}"
     while True:
-        async with bench.http.get(f"{bucket}?list-type=2&prefix=runs/delayed-events/") as response:
+        async with bench.http.get(f"{bucket}?list-type=2&prefix={DELAYED_EVENTS}") as response:
             response.raise_for_status()
             keys = re.findall("<Key>(.*?)</Key>", await response.text())
         for key in keys:
