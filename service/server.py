@@ -38,6 +38,7 @@ _KEEP_ALIVE_SECONDS: Final = 120
 
 Otherwise they would send requests on connections that are being closed, and return 502.
 """
+ACCEPTS_PER_TURN: Final = 16
 EXIT_INVALID_SETTINGS: Final = 2
 _DEFAULT_THREADS: Final = 8
 _T = TypeVar("_T")
@@ -137,6 +138,7 @@ class Server(uvicorn.Server):
             await self._listen(settings.tls.port, self._certificate.context)
         for port in filter(None, (settings.durable_port, settings.broker_port, settings.api_port)):
             await self._listen(port)
+        await self._add_listeners()
         address, *secure = self.addresses
         secure_field = {"secure_address": secure[0]} if secure else {}
         logger.info(
@@ -146,22 +148,35 @@ class Server(uvicorn.Server):
 
     async def _listen(self, port: int, context: ssl.SSLContext | None = None) -> None:
         """Serve the application on an additional port. uvicorn supports only one."""
-        config = self.config
         try:
-            server = await asyncio.get_running_loop().create_server(
-                lambda: config.http_protocol_class(  # type: ignore[call-arg]
-                    config=config, server_state=self.server_state, app_state=self.lifespan.state
-                ),
-                host=config.host,
-                port=port,
-                ssl=context,
-                ssl_handshake_timeout=HEAD_SECONDS if context else None,
-                backlog=config.backlog,
-            )
+            await self._create_server(context, host=self.config.host, port=port)
         except OSError as error:
             logger.error(error)
             await self.shutdown()
             sys.exit(STARTUP_FAILURE)
+
+    async def _add_listeners(self) -> None:
+        """Listen on duplicates of each socket, because uvloop accepts one connection per listener and turn.
+
+        Turns are slow under load, and a client would wait one for each connection of another that is ahead.
+        """
+        for index, server in enumerate(tuple(self.servers)):
+            context = self._certificate.context if self._certificate and index == 1 else None  # HTTPS
+            for original in tuple(server.sockets) * (ACCEPTS_PER_TURN - 1):
+                duplicate = socket.fromfd(original.fileno(), original.family, original.type)
+                await self._create_server(context, sock=duplicate)
+
+    async def _create_server(self, context: ssl.SSLContext | None, **address: Any) -> None:
+        config = self.config
+        server = await asyncio.get_running_loop().create_server(
+            lambda: config.http_protocol_class(  # type: ignore[call-arg]
+                config=config, server_state=self.server_state, app_state=self.lifespan.state
+            ),
+            ssl=context,
+            ssl_handshake_timeout=HEAD_SECONDS if context else None,
+            backlog=config.backlog,
+            **address,
+        )
         self.servers.append(server)
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:

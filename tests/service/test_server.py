@@ -18,7 +18,7 @@ import pytest
 from kn_common.ports import reserve_port
 from service import __main__ as program
 from service.http_settings import TlsSettings, read_http
-from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable, Server
+from service.server import _KEEP_ALIVE_SECONDS, ACCEPTS_PER_TURN, Certificate, CertificateUnusable, Server
 from service.variables import Variables
 from tests.automation.tables import cases
 from tests.certificate_authority import issue
@@ -171,7 +171,9 @@ async def run_server(app, folder, **ports):
     running = asyncio.create_task(server.serve())
     try:
         await eventually_async(
-            lambda: running.done() or len(getattr(server, "servers", ())) == 2 + len(ports)
+            lambda: (
+                running.done() or len(getattr(server, "servers", ())) == (2 + len(ports)) * ACCEPTS_PER_TURN
+            )
         )
         assert not running.done()
         yield server
