@@ -19,6 +19,7 @@ from automation.requesters import is_tenant, requester
 from service.rate_limits import Bucket, Rate, touch
 
 TOLERATED_REJECTIONS: Final = Rate(10, 50)
+"""Each accepted request cancels one rejection, so a tenant just above a quota is not throttled."""
 THROTTLE_SECONDS: Final = 20.0
 """How long a tenant stays throttled after its last rejection. It must outlast that rejection's pause."""
 REJECTION_PAUSE_SECONDS: Final = 0.25
@@ -27,8 +28,11 @@ BUSY_CPU_SHARE: Final = 0.5
 """The share of one core above which this process has no spare time."""
 BUSY_LAG_SECONDS: Final = 0.005
 """A slower timer also shows a busy process, whose share may be low because of a CPU limit."""
-MAX_TURN_SECONDS: Final = 0.1
-"""A throttled request starts at least this often, however busy the process is."""
+MAX_TURN_SECONDS: Final = 1.0
+"""A throttled request starts at least this often, however busy the process is.
+
+One request can cost a second of CPU time after it has returned, such as an invocation with many events.
+"""
 _PROBE_SECONDS: Final = 0.002
 
 
@@ -76,13 +80,15 @@ class Throttle:
             yield
         except Saturated:
             if is_tenant(requester()):
-                account = touch(self._accounts, requester(), _Account())
-                is_flooding = account.rejections.take(TOLERATED_REJECTIONS, time.monotonic())
+                rejected = touch(self._accounts, requester(), _Account())
+                is_flooding = rejected.rejections.take(TOLERATED_REJECTIONS, time.monotonic())
                 if is_flooding or self.is_throttled(requester()):
-                    account.throttled_until = time.monotonic() + THROTTLE_SECONDS
+                    rejected.throttled_until = time.monotonic() + THROTTLE_SECONDS
                 await asyncio.sleep(REJECTION_PAUSE_SECONDS)
                 await self.pause()
             raise
+        if account := self._accounts.get(requester()):
+            account.rejections.level = max(0.0, account.rejections.level - 1)
 
     async def _wait_for_spare_time(self) -> None:
         started_at, cpu_before = self._last_turn

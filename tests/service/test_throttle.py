@@ -42,6 +42,18 @@ async def test_only_a_tenant_with_many_rejections_is_throttled(tenant, rejection
     assert not throttle.is_throttled(tenant)
 
 
+async def test_tenant_whose_requests_are_mostly_accepted_is_not_throttled():
+    throttle = Throttle(lambda: 0.0)
+    for _ in range(10):
+        await reject(throttle, "acme", 40)
+        for _ in range(40):
+            with acting_as("acme"):
+                async with throttle.delay_rejections():
+                    pass
+
+    assert not throttle.is_throttled("acme")
+
+
 @cases((0.1, 0), (1.0, limits.MAX_TURN_SECONDS))
 async def test_throttled_requests_wait_only_while_the_process_is_busy(cpu_share, turn_seconds):
     throttle = Throttle(lambda: cpu_share * time.monotonic())
