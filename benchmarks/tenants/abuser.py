@@ -27,8 +27,11 @@ FUNCTIONS: Final = {
     SPLITTER: "def handler(event):\n    return [{'specversion': '1.0', 'type': 'item.found'}] * 1000\n",
 }
 _LOWEST_PRIORITY: Final = 19
-_HOLD_FIRST_SECONDS: Final = 2.5
-"""Requests that stay open start first, because the others would use up the tenant's request rate."""
+_HOLD_FIRST_SECONDS: Final = 0.1
+"""Requests that stay open start first, because the others would use up the tenant's request rate.
+
+With a longer head start, the tenant is throttled before any of its expensive requests has run.
+"""
 
 Activities = Mapping[str, tuple[int, Callable[[int], Request]]]
 """The number of clients, and the next request of a client with a given number, by name."""
