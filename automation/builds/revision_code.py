@@ -128,7 +128,7 @@ def _code_location(settings: AutomationSettings, stack: str, name: str) -> Objec
 
 MAX_CONCURRENT_TRANSFERS: Final = 4
 """Number of archives that are stored or read in parallel."""
-_MAX_QUEUED_TRANSFERS: Final = 16
+_MAX_QUEUED_TRANSFERS: Final = 32
 
 
 class CodeArchive:

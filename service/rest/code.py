@@ -28,13 +28,19 @@ CODE_PATH: Final = "/functions/{third_party_id}/{parser_id}/code/{sha256}"
 CHUNK_BYTES: Final = 1024 * 1024
 """Maximum part of an archive that is held in memory. The body timeout applies to each chunk."""
 
+MAX_SMALL_UPLOADS: Final = 16
+"""A tenant's concurrent uploads of at most one chunk. Larger ones have fewer slots, which bound the disk."""
+
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation, chunk_seconds = service.automation, service.settings.body_timeout_seconds
-    upload_slots = FairSemaphore[None](MAX_CONCURRENT_TRANSFERS)
+    large_slots, small_slots = (
+        FairSemaphore[None](MAX_CONCURRENT_TRANSFERS),
+        FairSemaphore[None](MAX_SMALL_UPLOADS),
+    )
 
     def locate(request: Request) -> ObjectLocation:
         function, digest = function_from_path(request), request.path_params["sha256"]
@@ -54,7 +60,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def upload(request: Request) -> Response:
         location = locate(request)
-        slot = upload_slots.hold(requester(), "archives are being uploaded")
+        length = request.headers.get("content-length", "")
+        is_small = length.isdecimal() and int(length) <= CHUNK_BYTES
+        slot = (small_slots if is_small else large_slots).hold(requester(), "archives are being uploaded")
         with slot, tempfile.TemporaryFile() as archive:
             size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
             existed = await automation.code.has(location)

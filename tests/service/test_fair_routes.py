@@ -106,6 +106,18 @@ async def end(tasks, stall):
     stall.released = threading.Event()
 
 
+async def test_slow_uploads_leave_room_for_small_ones(world, monkeypatch):
+    [policy] = [policy for policy in ROUTES if policy.method == "PUT" and "/code/" in policy.path]
+    ids = world.ids | vars(HELLO)
+    slow = [asyncio.create_task(send(world, policy, ACME, ids, content=endless_body())) for _ in range(4)]
+    await asyncio.sleep(0.1)
+
+    large, small = [await send(world, policy, ACME, ids, content=b"x" * size) for size in (2**20 + 1, 2**20)]
+
+    await end(slow, Stall(monkeypatch))
+    assert (large.status_code, "the body is not a tar" in small.text) == (429, True)
+
+
 @pytest.mark.long
 async def test_saturated_route_still_serves_another_tenant_and_the_operator(world, monkeypatch):
     stall, stopped = Stall(monkeypatch), []
