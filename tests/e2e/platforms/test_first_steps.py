@@ -276,7 +276,7 @@ def test_recipes_deploy_and_respond(terminal):
     post = f"curl -s {url}/github --json '{body}' -H 'X-Hub-Signature-256: sha256="
     assert '"main"' in terminal.run_command(f"{post}{hmac.digest(b'key', body.encode(), 'sha256').hex()}'")
     assert "401" in terminal.run_command(f"{post}0'")
-    assert json.loads(terminal.run_command("kn-lambda invoke aws")).keys() == {"request", "left"}
+    assert json.loads(terminal.run_command("kn-lambda invoke aws -q")).keys() == {"request", "left"}
 
 
 EXPECTED_RESPONSES = {
