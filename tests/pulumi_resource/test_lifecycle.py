@@ -218,7 +218,7 @@ def test_variable_that_becomes_secret(stack, kn):
     assert "was-plain" not in json.dumps(kn("get shop")["configuration"])
     assert kn("invoke shop {}")["value"] == "was-plain"
 
-    flags = Namespace(kube_context="", namespace="", server="", context="", quiet=True)
+    flags = Namespace(kube_context="", namespace="", server="", context="", quiet=True, color="auto")
     with connect_service(flags) as service:
         ClusterSecret(flags, service, SecretOwner(service.settings.third_party, "shop")).update(
             lambda values: {}
