@@ -8,6 +8,7 @@ import contextlib
 import json
 import re
 import runpy
+import threading
 import urllib.request
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,8 @@ _KUBECONFIG = re.compile(r'(?<="kubeconfig":)\s*"(?:[^"\\]|\\.)*/([\w-]+)"')
 """Matches the kubeconfig path in a stack's state, which the engine uses to read objects."""
 _HISTORY_LIMIT = 20
 """Number of updates retained in this stack's state. Each start adds one."""
+_PROGRAM_LOCK = threading.Lock()
+"""The Pulumi SDK loads its modules on first use, and a second thread would see them half initialized."""
 
 
 def prepare() -> None:
@@ -75,12 +78,13 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
         if lost:
             with contextlib.suppress(StackNotFound):
                 engine.remove(stack, force=True)
-        result = engine.up(
-            stack,
-            _program,
-            config=_read_stack_config() | _loopback_config(addresses),
-            secret_config={f"{PROJECT}:storageSecretAccessKey": SECRET_KEY},
-        )
+        with _PROGRAM_LOCK:
+            result = engine.up(
+                stack,
+                _program,
+                config=_read_stack_config() | _loopback_config(addresses),
+                secret_config={f"{PROJECT}:storageSecretAccessKey": SECRET_KEY},
+            )
     finally:
         providers.close()
     _write_service_kubeconfig(addresses)
