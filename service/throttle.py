@@ -1,9 +1,8 @@
 """Gives only spare CPU time to a tenant that keeps sending requests after they are rejected.
 
 Slots and rates do not divide the CPU: all requests share one event loop, and all threads one interpreter
-lock. With hundreds of requests in progress, a turn of the loop takes so long that even new connections wait
-for seconds, because the loop accepts one per turn. A tenant that stays within its limits, or that waits after
-a 429, is never throttled.
+lock. With hundreds of requests in progress, a turn of the loop takes so long that every other request waits
+for seconds. A tenant that stays within its limits, or that waits after a 429, is never throttled.
 """
 
 import asyncio

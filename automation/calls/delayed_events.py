@@ -153,11 +153,8 @@ class DelayedEvents:
 
     def _load(self, tenant_id: str) -> _Batch:
         """Return a tenant's oldest events."""
-        keys, batch, size = (
-            islice(self._objects.keys(_folder_of(tenant_id)), _BATCH_OBJECTS),
-            _Batch([], deque()),
-            0,
-        )
+        keys = islice(self._objects.keys(_folder_of(tenant_id)), _BATCH_OBJECTS)
+        batch, size = _Batch([], deque()), 0
         with self._system.executor(_THREADS, TASK) as pool:
             while group := list(islice(keys, _THREADS)):
                 for key, stored in zip(group, pool.map(self._objects.get, group), strict=True):
