@@ -115,6 +115,16 @@ class TopologyArgs:
         return not self.consumer if self.source is None else self.source
 
 
+def backlog_queue(events_queue: str, subscriber: str) -> str:
+    """Return the consumer's queue for the backlog of a subscriber, such as a function's Kubernetes name."""
+    return f"{events_queue}{BACKLOG_INFIX}of-{subscriber}"
+
+
+def internal_queue(events_queue: str) -> str:
+    """Return the consumer's queue for accepted events, which must not compete with senders for room."""
+    return f"{events_queue}{BACKLOG_INFIX}internal"
+
+
 def topology(args: TopologyArgs) -> dict[str, Manifest]:
     """Return exchanges, queues, policies and users, by role. They must exist before `connections`."""
     limits = queue_limits.DEAD_LETTERS
