@@ -29,7 +29,7 @@ from components.manifests.knative import CALLER_ADDRESS_HEADER, EXTERNAL_GATEWAY
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
-from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS, amqp_host
+from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS, SIZES, amqp_host
 from components.manifests.service import NAME as SERVICE
 from components.manifests.service import foreign_events_url
 from components.manifests.service_image import BASE_IMAGE, ServiceImageArgs
@@ -350,6 +350,7 @@ def consumer(
     return ConsumerArgs(
         **_amqp_program(args, capacity, namespace) | {"replicas": _consumer_replicas(args, capacity)},
         queue=naming.events_queue(args.environment),
+        backlog_bytes=SIZES[args.environment].backlog_bytes,
         tenant_isolation=args.tenants.isolation,
         is_draining=not args.delivery.over_amqp,
         subscriber_url=args.delivery.subscriber_uri or f"http://{SERVICE}.{args.namespace}.svc.cluster.local",

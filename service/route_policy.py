@@ -389,7 +389,7 @@ DEAD_LETTER_ROUTES: Final = (
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 
 CONSUMER_ROUTES: Final = (
-    *_routes(ANONYMOUS, "POST /", scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
+    *_routes(ANONYMOUS, "POST /", "GET /backlogs", scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
     *_PROBES,
 )
 """Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""

@@ -7,8 +7,9 @@ handles frames in the transport's callback, and writes once per iteration of the
 
 import asyncio
 import logging
-from collections.abc import Callable
-from typing import Any, Final, cast
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any, Final, NamedTuple, cast
 from urllib.parse import unquote, urlsplit
 
 import pamqp.frame
@@ -23,7 +24,12 @@ OnMessage = Callable[[int, Message], None]
 """Receives a delivery tag and its message."""
 
 _PORTS: Final = {"amqp": 5672, "amqps": 5671}
-_CAPABILITIES: Final = ("authentication_failure_close", "basic.nack", "consumer_cancel_notify")
+_CAPABILITIES: Final = (
+    "authentication_failure_close",
+    "basic.nack",
+    "connection.blocked",
+    "consumer_cancel_notify",
+)
 _MISSED_HEARTBEATS: Final = 3
 _ACK_DELAY_SECONDS: Final = 0.005
 """Acknowledgements within this time share one write."""
@@ -38,6 +44,30 @@ class QueueFull(Exception):
     """A queue rejected a message. The connection is still usable."""
 
 
+class Unroutable(QueueFull):
+    """No queue received a mandatory message."""
+
+
+class PublishingBlocked(OSError):
+    """RabbitMQ has an alarm. A message that was sent already may still be stored when the alarm ends."""
+
+
+class Fetched(NamedTuple):
+    """An unacknowledged message from `AmqpConnection.get`."""
+
+    tag: int
+    message: Message
+    remaining: int
+    """The number of messages that are still in the queue."""
+
+
+class _Publication(NamedTuple):
+    confirmation: asyncio.Future[None]
+    started_at: float
+    exchange: str
+    routing_key: str
+
+
 class AmqpConnection(asyncio.Protocol):
     """A connection. Any error closes it, and its methods then raise ConnectionError."""
 
@@ -45,6 +75,8 @@ class AmqpConnection(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self.closed: asyncio.Future[str] = self._loop.create_future()
         """Has the reason once the connection is closed."""
+        self.alarm = ""
+        """RabbitMQ's reason for blocking this connection. It only blocks connections that publish."""
         self._transport: asyncio.Transport
         self._received = b""
         self._unsent: list[bytes] = []
@@ -52,12 +84,12 @@ class AmqpConnection(asyncio.Protocol):
         self._responses: asyncio.Queue[Any] = asyncio.Queue()
         self._method_lock = asyncio.Lock()
         self._consumers: dict[bytes, OnMessage] = {}
-        self._unconfirmed: dict[int, tuple[asyncio.Future[None], float]] = {}
-        """The result and the start time of each publication, in order."""
+        self._unconfirmed: dict[int, _Publication] = {}
         self._published = 0
         self._last_received = self._last_heartbeat = self._loop.time()
-        # The delivery whose content is arriving.
-        self._delivery = b"", 0, ""
+        # The message whose content is arriving.
+        self._routing_key = ""
+        self._on_message: Callable[[Message], None] | None = None
         self._properties = b""
         self._body: list[bytes] = []
         self._missing_bytes = 0
@@ -114,6 +146,11 @@ class AmqpConnection(asyncio.Protocol):
         await self.call(commands.Basic.Qos(prefetch_count=prefetch))
         await self.call(commands.Basic.Consume(queue=queue, consumer_tag=tag))
 
+    async def get(self, queue: str) -> Fetched | None:
+        """Return a queue's first message, or None if it is empty."""
+        response = await self.call(commands.Basic.Get(queue=queue))
+        return response if isinstance(response, Fetched) else None
+
     async def cancel_consumers(self) -> None:
         """Stop consuming. Earlier deliveries can still be acknowledged."""
         for tag in self._consumers:
@@ -132,19 +169,28 @@ class AmqpConnection(asyncio.Protocol):
     def publish(self, message: Message, exchange: str, **options: Any) -> asyncio.Future[None]:
         """Return a future that completes when a quorum of nodes has the message.
 
-        The options are those of `encode_publish`. Raises ValueError. The future raises QueueFull or
-        ConnectionError.
+        The options are those of `encode_publish`. Raises ValueError or OSError. The future raises QueueFull
+        or OSError.
         """
         self._require_open()
+        if self.alarm:
+            raise PublishingBlocked(self.alarm)
         self._write(frames.encode_publish(message, exchange, **options))
         self._published += 1
         confirmation = self._loop.create_future()
-        self._unconfirmed[self._published] = confirmation, self._loop.time()
+        self._unconfirmed[self._published] = _Publication(
+            confirmation, self._loop.time(), exchange, message.routing_key
+        )
         return confirmation
 
+    @property
+    def is_reading(self) -> bool:
+        """Whether frames are received. Otherwise `call` would get no response."""
+        return self._transport.is_reading()
+
     def set_reading(self, is_reading: bool) -> None:
-        """Pause or resume receiving. A pause longer than the heartbeat timeout closes the connection."""
-        if not self.closed.done() and is_reading != self._transport.is_reading():
+        """Pause or resume receiving."""
+        if not self.closed.done() and is_reading != self.is_reading:
             (self._transport.resume_reading if is_reading else self._transport.pause_reading)()
 
     async def close(self) -> None:
@@ -165,10 +211,7 @@ class AmqpConnection(asyncio.Protocol):
         self.closed.set_result(reason)
         self._transport.abort()
         self._responses.put_nowait(None)
-        for confirmation, _ in self._unconfirmed.values():
-            if not confirmation.done():
-                confirmation.set_exception(ConnectionError(reason))
-        self._unconfirmed.clear()
+        self._settle(list(self._unconfirmed), ConnectionError, reason)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -194,7 +237,8 @@ class AmqpConnection(asyncio.Protocol):
 
     def _on_method(self, payload: bytes, data: bytes, position: int) -> None:
         if payload.startswith(frames.DELIVER):
-            self._delivery = frames.decode_deliver(payload)
+            consumer_tag, delivery_tag, self._routing_key = frames.decode_deliver(payload)
+            self._on_message = partial(self._consumers[consumer_tag], delivery_tag)
             return
         if payload.startswith((frames.ACK, frames.NACK)):
             self._on_confirm(*frames.SETTLEMENT.unpack(payload))
@@ -205,9 +249,32 @@ class AmqpConnection(asyncio.Protocol):
         elif isinstance(method, commands.Basic.Cancel):
             self.abort("RabbitMQ cancelled a consumer; its queue may have been deleted")
         elif isinstance(method, commands.Basic.Return):
-            self.abort(f"the queue {method.routing_key} does not exist")
+            self._on_return(method.exchange, method.routing_key or "")
+        elif isinstance(method, commands.Basic.GetOk):
+            self._routing_key, self._on_message = method.routing_key or "", partial(self._on_get, method)
+        elif isinstance(method, commands.Connection.Blocked):
+            self.alarm = method.reason or "no reason was given"
+            logger.warning("RabbitMQ has an alarm, and blocks publishers: %s", self.alarm)
+            self._settle(list(self._unconfirmed), PublishingBlocked, self.alarm)
+        elif isinstance(method, commands.Connection.Unblocked):
+            self.alarm = ""
+            logger.info("RabbitMQ's alarm has ended")
         else:
             self._responses.put_nowait(method)
+
+    def _on_get(self, method: Any, message: Message) -> None:
+        self._responses.put_nowait(Fetched(method.delivery_tag, message, method.message_count))
+
+    def _on_return(self, exchange: str, routing_key: str) -> None:
+        """A returned message has no number, so all publications on its route fail."""
+        self._on_message = None
+        numbers = [
+            number
+            for number, publication in self._unconfirmed.items()
+            if (publication.exchange, publication.routing_key) == (exchange, routing_key)
+        ]
+        reason = f"no queue is bound to {exchange}" if exchange else f"the queue {routing_key} does not exist"
+        self._settle(numbers, Unroutable, reason)
 
     def _on_content(self, kind: int, payload: bytes) -> None:
         if kind == frames.HEADER:
@@ -217,33 +284,45 @@ class AmqpConnection(asyncio.Protocol):
             self._missing_bytes -= len(payload)
         if self._missing_bytes:
             return
-        consumer_tag, delivery_tag, routing_key = self._delivery
         body, self._body = b"".join(self._body), []
+        if self._on_message is None:
+            return
         try:
-            message = frames.decode_message(routing_key, self._properties, body)
+            message = frames.decode_message(self._routing_key, self._properties, body)
         except ValueError as error:
-            logger.warning("moved an unreadable message to the dead-letter queue: %s", error)
-            self.reject(delivery_tag, requeue=False)
-        else:
-            self._consumers[consumer_tag](delivery_tag, message)
+            # Without attributes it becomes a dead letter, which every AMQP client can read.
+            logger.warning("ignored the properties of a message: %s", error)
+            message = Message(
+                routing_key="", message_id=None, content_type=None, headers={}, body=body, timestamp=None
+            )
+        self._on_message(message)
 
     def _on_confirm(self, method: bytes, last: int, flags: int) -> None:
         numbers = [number for number in self._unconfirmed if number <= last] if flags & 1 else [last]
+        if method == frames.ACK:
+            self._settle(numbers)
+        else:
+            self._settle(numbers, QueueFull, "RabbitMQ rejected the event; its queue may be full")
+
+    def _settle(self, numbers: Iterable[int], error: type[Exception] | None = None, reason: str = "") -> None:
+        """Complete publications, unless they have failed already."""
         for number in numbers:
-            confirmation, _ = self._unconfirmed.pop(number)
-            if confirmation.cancelled():
+            publication = self._unconfirmed.pop(number, None)
+            if publication is None or publication.confirmation.done():
                 continue
-            if method == frames.ACK:
-                confirmation.set_result(None)
+            if error:
+                publication.confirmation.set_exception(error(reason))
             else:
-                confirmation.set_exception(QueueFull("RabbitMQ rejected the event; its queue may be full"))
+                publication.confirmation.set_result(None)
 
     def _check_liveness(self) -> None:
         """Enforce the timeouts, and send heartbeats. One timer is cheaper than one per publication."""
         if self.closed.done():
             return
         now = self._loop.time()
-        _, oldest = next(iter(self._unconfirmed.values()), (None, now))
+        oldest = next((publication.started_at for publication in self._unconfirmed.values()), now)
+        if not self.is_reading:
+            self._last_received = now
         if now - oldest > CONFIRM_TIMEOUT_SECONDS:
             self.abort(f"RabbitMQ did not confirm an event within {CONFIRM_TIMEOUT_SECONDS:g} seconds")
         elif now - self._last_received > _MISSED_HEARTBEATS * rabbitmq.HEARTBEAT_SECONDS:

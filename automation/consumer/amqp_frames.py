@@ -1,16 +1,17 @@
 """Encodes and decodes the AMQP 0-9-1 frames that occur for every event.
 
-pamqp handles all other frames, and every message whose headers are not all strings. Its generic code takes
-several times as long as the cases here.
+pamqp handles all other frames, and header values that are not strings. Its generic code takes several times
+as long as the cases here.
 """
 
+import contextlib
 import datetime
 import functools
 import struct
 from collections.abc import Mapping
 from typing import Any, Final
 
-from pamqp import commands, decode, encode, header
+from pamqp import commands, decode, encode
 
 from automation.dead_letters.model import Message
 
@@ -25,6 +26,8 @@ FRAME_START: Final = struct.Struct(">BHI")
 FRAME_OVERHEAD: Final = FRAME_START.size + 1
 MAX_FRAME_BYTES: Final = 128 * 1024
 MAX_SHORT_STRING_BYTES: Final = 255
+MAX_MESSAGE_BYTES: Final = 16 * 2**20
+"""RabbitMQ closes a channel that publishes a larger body."""
 
 DELIVER: Final = struct.pack(">I", commands.Basic.Deliver.index)
 ACK: Final = struct.pack(">I", commands.Basic.Ack.index)
@@ -45,7 +48,11 @@ _CONTENT_TYPE: Final = _FLAGS["content_type"]
 _MESSAGE_ID: Final = _FLAGS["message_id"]
 _TIMESTAMP: Final = _FLAGS["timestamp"]
 _EXPIRATION: Final = _FLAGS["expiration"]
-_ALWAYS: Final = _FLAGS["headers"] | _FLAGS["delivery_mode"]
+_HEADERS: Final = _FLAGS["headers"]
+_ALWAYS: Final = _HEADERS | _FLAGS["delivery_mode"]
+_OCTETS: Final = _FLAGS["delivery_mode"] | _FLAGS["priority"]
+_BEFORE_TIMESTAMP: Final = sorted((flag for flag in _FLAGS.values() if flag > _TIMESTAMP), reverse=True)
+"""The properties in their order. Apart from the headers and the octets, each is a short string."""
 _PERSISTENT: Final = b"\x02"
 _LONG_STRING: Final = ord("S")
 
@@ -88,6 +95,8 @@ def encode_publish(
     body, step = message.body, MAX_FRAME_BYTES - FRAME_OVERHEAD
     if _HEADER_START.size + len(properties) > step:
         raise ValueError(f"the attributes take {len(properties)} bytes; at most {step} are allowed")
+    if len(body) > MAX_MESSAGE_BYTES:
+        raise ValueError(f"the body has {len(body)} bytes; at most {MAX_MESSAGE_BYTES} are allowed")
     route = _short_string(exchange) + _short_string(message.routing_key)
     return [
         _frame(METHOD, _PUBLISH + route + (b"\x01" if mandatory else b"\x00")),
@@ -125,31 +134,36 @@ def decode_body_size(payload: bytes) -> int:
 def decode_message(routing_key: str, payload: bytes, body: bytes) -> Message:
     """Return the message with this HEADER frame. Raises ValueError if its properties are unreadable."""
     flags, position = _HEADER_START.unpack_from(payload)[3], _HEADER_START.size
-    content_type = message_id = timestamp = None
+    strings, headers = dict[int, str](), dict[str, Any]()
     try:
-        if flags & ~(_CONTENT_TYPE | _TIMESTAMP) == _ALWAYS:
-            if flags & _CONTENT_TYPE:
+        for flag in _BEFORE_TIMESTAMP:
+            if not flags & flag:
+                continue
+            if flag == _HEADERS:
+                headers = _decode_table(payload, position)
+                position += _UINT32.size + _UINT32.unpack_from(payload, position)[0]
+            elif flag & _OCTETS:
+                position += 1
+            else:
                 start, position = position + 1, position + 1 + payload[position]
-                content_type = payload[start:position].decode()
-            headers = _decode_table(payload, position)
-            if flags & _TIMESTAMP:
-                timestamp = decode.timestamp(payload[-_UINT64.size :])[1]
-        else:
-            frame = header.ContentHeader()
-            frame.unmarshal(payload)
-            properties = frame.properties
-            content_type, headers = properties.content_type, dict(properties.headers or {})
-            message_id, timestamp = properties.message_id, properties.timestamp
+                strings[flag] = payload[start:position].decode("utf-8", "replace")
     except (struct.error, LookupError, ArithmeticError, RecursionError, OSError) as error:
         raise ValueError(f"cannot read the message's properties: {error!r}") from error
     return Message(
         routing_key=routing_key,
-        message_id=message_id,
-        content_type=content_type,
+        message_id=strings.get(_MESSAGE_ID),
+        content_type=strings.get(_CONTENT_TYPE),
         headers=headers,
         body=body,
-        timestamp=timestamp if isinstance(timestamp, datetime.datetime) else None,
+        timestamp=_decode_timestamp(payload[position:]) if flags & _TIMESTAMP else None,
     )
+
+
+def _decode_timestamp(data: bytes) -> datetime.datetime | None:
+    """Delivery does not need the timestamp, so an invalid one, such as microseconds, is ignored."""
+    with contextlib.suppress(ValueError, ArithmeticError, OSError):
+        return decode.timestamp(data)[1]
+    return None
 
 
 def _decode_table(payload: bytes, start: int) -> dict[str, Any]:

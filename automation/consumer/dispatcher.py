@@ -1,25 +1,31 @@
-"""Consumes the queues, and keeps the connection to RabbitMQ open."""
+"""Consumes the shared queues, and keeps the connection to RabbitMQ open.
+
+An event is acknowledged once each receiver has accepted it, or RabbitMQ has confirmed its copy in another
+queue. If the consumer fails before that, RabbitMQ redelivers it.
+"""
 
 import asyncio
 import contextlib
 import logging
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from pamqp import commands
 
 from automation.consumer.amqp_connection import AmqpConnection
-from automation.consumer.config import DeliveryMetrics, DispatcherConfig
-from automation.consumer.delivery import Deliveries, Received
-from automation.consumer.publisher import Publisher
-from automation.consumer.queues import WaitingQueues
-from automation.dead_letters.model import DeadLetterStore, Message
-from automation.dead_letters.rabbitmq import Server
-from components.manifests.trigger import MAX_PARALLELISM
-from kn_common.state_storage.system import REAL, System
+from automation.consumer.backlog_readers import BacklogReaders
+from automation.consumer.backlogs import decode_backlogs
+from automation.consumer.delivery import Deliveries
+from automation.consumer.intake import Intake
+from automation.consumer.leader import DIRECTORY_HEADER, Leader
+from automation.consumer.received import MessageTasks, Received
+from automation.consumer.replica import Replica
+from automation.dead_letters.model import Message
 
 REPLICA_CHECK_SECONDS: Final = 2.0
 """Interval at which the replicas are counted, to divide concurrency limits among them."""
+_DIRECTORY_PREFETCH: Final = 8
+"""Additional prefetch count of the leader queue, for the directories that the leader holds."""
 
 logger = logging.getLogger(__name__)
 
@@ -27,28 +33,26 @@ logger = logging.getLogger(__name__)
 class Dispatcher:
     """Delivers events until it is stopped."""
 
-    def __init__(
-        self,
-        server: Server,
-        publisher: Publisher,
-        dead_letters: DeadLetterStore,
-        config: DispatcherConfig,
-        metrics: DeliveryMetrics,
-        system: System = REAL,
-    ) -> None:
-        self._server = server
-        self._config = config
-        self._queues = WaitingQueues(config.queue, config.backlog_queues)
-        self._deliveries = Deliveries(self._queues, publisher, dead_letters, config, metrics, system)
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._queues = replica.queues
+        self._tasks = MessageTasks()
+        self._deliveries = Deliveries(replica)
+        self._intake = Intake(replica, self._deliveries, self._tasks)
+        self._readers = BacklogReaders(replica, self._deliveries, self._tasks, self._intake.is_leader)
         self._stopping = asyncio.Event()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._counted_queues = [self._queues.internal]
+        self._progress = 0, replica.system.monotonic()
+        """The number of settled messages, and the last time at which it grew or nothing waited."""
+        self.stalled_seconds = 0.0
+        """How long events have waited while this replica finished none."""
         self.consuming = False
         """Whether the dispatcher is currently consuming from RabbitMQ."""
 
     @property
     def in_flight(self) -> int:
         """Number of events that this replica holds."""
-        return len(self._tasks)
+        return len(self._tasks.running)
 
     @property
     def replicas(self) -> int:
@@ -58,9 +62,13 @@ class Dispatcher:
     def stop(self) -> None:
         """Stop consuming. `run` returns when the running deliveries finish or the grace period ends."""
         self._stopping.set()
+        self._readers.stop()
 
     async def run(self, *, grace_seconds: float) -> None:
-        """Deliver events until `stop` is called. Reconnect with backoff after an error."""
+        """Deliver events until `stop` is called. Reconnect with backoff after an error.
+
+        Running deliveries outlive a lost connection, so that their repetitions wait for their slots.
+        """
         failures = 0
         while not self._stopping.is_set():
             try:
@@ -70,43 +78,85 @@ class Dispatcher:
                 self.consuming = False
                 logger.warning("RabbitMQ is unreachable: %s", repr(error))
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(self._stopping.wait(), self._config.backoff_seconds(failures))
+                    delay = self._replica.config.backoff_seconds(failures)
+                    await asyncio.wait_for(self._stopping.wait(), delay)
+        self._readers.close()
+        for task in (*self._tasks.running, *(self._intake.leader.tasks if self._intake.leader else ())):
+            task.cancel()
         self._deliveries.close()
 
     async def _serve(self, grace_seconds: float) -> None:
-        connection = await AmqpConnection.open(self._server)
+        connection = await AmqpConnection.open(self._replica.server)
         try:
             await self._consume(connection)
-            await self._count_replicas_until_stopped(connection)
+            await self._watch_until_stopped(connection)
             self.consuming = False
             await connection.cancel_consumers()
-            self._deliveries.return_waiting_events()
-            if self._tasks:
-                await asyncio.wait(self._tasks, timeout=grace_seconds)
+            if self._intake.leader:
+                self._intake.leader.resign()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(grace_seconds):
+                    while self._tasks.running:  # A read that had started may add one.
+                        await asyncio.wait(self._tasks.running)
         finally:
-            # RabbitMQ redelivers the events of these tasks.
-            for task in self._tasks:
-                task.cancel()
+            self._replica.backlogs.replace(())
             await connection.close()
 
     async def _consume(self, connection: AmqpConnection) -> None:
-        for queue in self._queues.names:
-            await self._queues.declare(connection, queue)
+        config, queues = self._replica.config, self._queues
+        shared = queues.shared if await self._exists(queues.shared[0]) else []
+        for queue in (queues.internal, queues.leader, *queues.retries, *shared):
+            await queues.declare(connection, queue)
+        self._counted_queues = [queues.internal, *shared[:1]]
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
-        prefetch_counts = self._queues.prefetch_counts(min(self._config.prefetch, MAX_PARALLELISM))
-        if not self._config.is_draining:
-            prefetch_counts[self._config.queue] = self._config.prefetch
-        for queue, prefetch in prefetch_counts.items():
+        await self._consume_notices(connection)
+        for queue in (
+            queues.leader,
+            queues.internal,
+            *shared,
+            *([] if config.is_draining else [queues.events]),
+        ):
+            prefetch = config.prefetch + (_DIRECTORY_PREFETCH if queue == queues.leader else 0)
             await connection.consume(queue, prefetch, partial(self._on_message, connection, queue))
-        logger.info("consuming events from %s", self._config.queue)
+        logger.info("consuming events from %s", config.queue)
         self.consuming = True
 
-    async def _count_replicas_until_stopped(self, connection: AmqpConnection) -> None:
+    async def _exists(self, queue: str) -> bool:
+        """RabbitMQ closes the channel that asks for a missing queue, so this needs its own connection."""
+        connection = await AmqpConnection.open(self._replica.server)
+        try:
+            await connection.call(commands.Queue.Declare(queue=queue, passive=True))
+        except ConnectionError as error:
+            if "NOT_FOUND" not in str(error):
+                raise
+            return False
+        finally:
+            await connection.close()
+        return True
+
+    async def _consume_notices(self, connection: AmqpConnection) -> None:
+        exchange = self._queues.notices
+        queue = f"{exchange}-{self._replica.system.uuid()}"
+        # Each notice describes all backlogs, so only the newest one matters.
+        arguments: dict[str, Any] = {"x-queue-type": "classic", "x-max-length": 1}
+        await connection.call(
+            commands.Exchange.Declare(exchange=exchange, exchange_type="fanout", durable=True)
+        )
+        await connection.call(commands.Queue.Declare(queue=queue, exclusive=True, arguments=arguments))
+        await connection.call(commands.Queue.Bind(queue=queue, exchange=exchange))
+        await connection.consume(queue, 1, partial(self._on_notice, connection))
+
+    async def _watch_until_stopped(self, connection: AmqpConnection) -> None:
         """Raises ConnectionError when the connection is closed."""
         stopped = asyncio.create_task(self._stopping.wait())
         try:
             while not stopped.done():
-                self._deliveries.replicas = max(1, await self._count_replicas(connection))
+                # While reading pauses, events wait, and a request would get no response.
+                is_waiting = not (connection.is_reading or connection.closed.done())
+                if not is_waiting:
+                    self._deliveries.replicas = max(1, await self._count_replicas(connection))
+                    is_waiting = await self._has_waiting_events(connection)
+                self._check_progress(is_waiting=is_waiting)
                 await asyncio.wait(
                     (stopped, connection.closed),
                     timeout=REPLICA_CHECK_SECONDS,
@@ -116,26 +166,45 @@ class Dispatcher:
             stopped.cancel()
 
     async def _count_replicas(self, connection: AmqpConnection) -> int:
-        state = await connection.call(commands.Queue.Declare(queue=self._queues.large, passive=True))
-        return int(state.consumer_count)
+        states = [await self._queues.declare(connection, queue) for queue in self._counted_queues]
+        return int(max(state.consumer_count for state in states))
+
+    async def _has_waiting_events(self, connection: AmqpConnection) -> bool:
+        if self._replica.publisher.alarm and self._tasks.running:
+            return True
+        queues = [self._queues.internal, *([] if self._replica.config.is_draining else [self._queues.events])]
+        states = [await connection.call(commands.Queue.Declare(queue=name, passive=True)) for name in queues]
+        return any(state.message_count for state in states)
+
+    def _check_progress(self, *, is_waiting: bool) -> None:
+        now = self._replica.system.monotonic()
+        if not is_waiting or self._tasks.finished != self._progress[0]:
+            self._progress = self._tasks.finished, now
+        self.stalled_seconds = now - self._progress[1]
+
+    def _on_notice(self, connection: AmqpConnection, tag: int, message: Message) -> None:
+        connection.acknowledge(tag)
+        if not self._intake.is_leader():
+            self._replica.backlogs.replace(decode_backlogs(message.body))
+            self._readers.wake()
 
     def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: Message) -> None:
         try:
-            work = self._deliveries.start(Received(connection, queue, tag, message))
+            if queue == self._queues.leader:
+                leader = self._take_lead(connection)
+                if DIRECTORY_HEADER in message.headers:
+                    leader.read_directory(tag, message)
+                    return
+            self._intake.start(Received(connection, queue, tag, message))
         except Exception as error:  # One message must not close the connection that all share.
-            _reject(connection, tag, error)
-            return
-        if work:
-            task = asyncio.create_task(work)
-            self._tasks.add(task)
-            task.add_done_callback(partial(self._on_done, connection, tag))
+            self._tasks.settle(connection, tag, error)
 
-    def _on_done(self, connection: AmqpConnection, tag: int, task: asyncio.Task[None]) -> None:
-        self._tasks.discard(task)
-        if not task.cancelled() and (error := task.exception()):
-            _reject(connection, tag, error)
-
-
-def _reject(connection: AmqpConnection, tag: int, error: BaseException) -> None:
-    logger.error("moved an event to the dead-letter queue after an unexpected error", exc_info=error)
-    connection.reject(tag, requeue=False)
+    def _take_lead(self, connection: AmqpConnection) -> Leader:
+        leader, deliveries = self._intake.leader, self._deliveries
+        if leader is None or not leader.is_active:
+            leader = Leader(
+                connection, self._replica, deliveries.outbox, deliveries.settings, self._readers.wake
+            )
+            self._intake.leader = leader
+            logger.info("this replica manages the backlog queues")
+        return leader

@@ -29,6 +29,10 @@ class FunctionSettings(NamedTuple):
     """Whether the events go to the control plane, which starts a run."""
     has_default_name: bool | None = None
     """Whether it has its default name, which may otherwise be another function's. None if unknown."""
+    has_record: bool | None = None
+    """Whether the control plane knows the function. It does not know those that a Pulumi program owns."""
+    deleted_at: float = 0.0
+    """The Unix time at which this replica noticed that a function of this name was deleted."""
 
 
 class FunctionSettingsCache:
@@ -52,13 +56,20 @@ class FunctionSettingsCache:
         age = self._system.monotonic() - expires_at
         if settings is not None and age < 0:
             return settings
-        read = self._reads.get(url) or self._reads.setdefault(url, asyncio.create_task(self._read(url)))
+        read = self._start_read(url)
         return settings if settings is not None and age < _MAX_STALE_SECONDS else await asyncio.shield(read)
+
+    async def refresh(self, url: str) -> FunctionSettings:
+        """Read the settings at a URL now."""
+        return await asyncio.shield(self._start_read(url))
 
     def expire(self, url: str) -> None:
         """Expire a durable function's settings after a failed delivery, which may mean they changed."""
         if (entry := self._entries.get(url)) and entry[0].durable:
             self._entries[url] = entry[0], self._system.monotonic() - _MAX_STALE_SECONDS
+
+    def _start_read(self, url: str) -> asyncio.Task[FunctionSettings]:
+        return self._reads.get(url) or self._reads.setdefault(url, asyncio.create_task(self._read(url)))
 
     async def _read(self, url: str) -> FunctionSettings:
         try:
@@ -68,14 +79,23 @@ class FunctionSettingsCache:
         settings, _ = self._entries.pop(url, (FunctionSettings(), 0.0))
         try:
             fields = json.loads(response.body) if response.is_success else {}
-            settings = FunctionSettings(
-                max(1, int(fields["concurrency"])), bool(fields["durable"]), "renamed_to" not in fields
+            settings = settings._replace(
+                concurrency=max(1, int(fields["concurrency"])),
+                durable=bool(fields["durable"]),
+                has_default_name="renamed_to" not in fields,
+                has_record=True,
             )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):
             max_age = _UNKNOWN_MAX_AGE_SECONDS
-            if response.status == HTTPStatus.NOT_FOUND and settings.has_default_name is None:
-                settings = settings._replace(has_default_name=False)
+            if response.status == HTTPStatus.NOT_FOUND:
+                settings = settings._replace(
+                    has_default_name=bool(settings.has_default_name),
+                    has_record=False,
+                    deleted_at=self._system.time() if settings.has_record else settings.deleted_at,
+                )
+            elif settings.has_record is False:
+                settings = settings._replace(has_record=None)
         self._entries[url] = settings, self._system.monotonic() + max_age
         if len(self._entries) > _MAX_FUNCTIONS:
             self._entries.popitem(last=False)

@@ -6,25 +6,29 @@ those, which takes most of their CPU time. llhttp parses the responses.
 
 import asyncio
 import functools
+import logging
 import re
 import ssl
 from collections.abc import Mapping
 from typing import Final, NamedTuple, cast
 from urllib.parse import urlsplit
-from weakref import WeakValueDictionary
 
 import httptools
+
+from automation.threads import FairSemaphore
 
 MAX_HEAD_BYTES: Final = 64 * 1024
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024 - 1
 """Limits of a response. RabbitMQ does not accept a larger message."""
 LARGE_RESPONSE_BYTES: Final = 256 * 1024
-MAX_LARGE_RESPONSES: Final = 2
-"""Larger responses that are read concurrently for one tenant, so that no tenant can exhaust the memory."""
+"""A larger response is read only while there is memory for all of it. A tenant gets that of the largest."""
+_MEMORY_POLL_SECONDS: Final = 0.02
 _IDLE_SECONDS: Final = 4.0
 """Unused connections are closed before a server does so. Node.js does after five seconds."""
 _HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
 _MIN_FINAL_STATUS: Final = 200
+
+logger = logging.getLogger(__name__)
 
 
 class HttpResponse(NamedTuple):
@@ -62,26 +66,25 @@ def _parse_url(method: str, url: str) -> tuple[_Origin, str]:
 class _Connection(asyncio.Protocol):
     """Sends one request at a time. The `on_` methods are the parser's callbacks."""
 
-    def __init__(self) -> None:
+    def __init__(self, memory: FairSemaphore[None]) -> None:
+        self._memory = memory
         self.idle_since = 0.0
         self.transport: asyncio.Transport
         self._parser = httptools.HttpResponseParser(self)
         self._response: asyncio.Future[HttpResponse] | None = None
         self._status = self._size = 0
         self._headers: dict[str, str] = {}
-        self._body: list[bytes] = []
-        self._large_responses: asyncio.Semaphore | None = None
+        self._body = bytearray()
+        self._tenant = ""
         self._large_read: asyncio.Task[None] | None = None
 
-    async def send(
-        self, request: bytes, seconds: float, large_responses: asyncio.Semaphore | None
-    ) -> HttpResponse:
-        self._large_responses = large_responses
+    async def send(self, head: bytes, body: bytes, seconds: float, tenant: str) -> HttpResponse:
+        self._tenant = tenant
         loop = asyncio.get_running_loop()
         response: asyncio.Future[HttpResponse] = loop.create_future()
         self._response = response
         self._status = self._size = 0
-        self.transport.write(request)
+        self.transport.writelines((head, body))
         timer = loop.call_later(seconds, self._fail, f"no response within {seconds:g} seconds")
         try:
             return await response
@@ -92,13 +95,19 @@ class _Connection(asyncio.Protocol):
             timer.cancel()
             if self._large_read:
                 self._large_read.cancel()
-            self._large_responses = self._large_read = None
+            self._large_read = None
 
-    async def _read_in_turn(self, large_responses: asyncio.Semaphore) -> None:
-        """Resume reading once a slot is free, and hold the slot until `send` cancels this task."""
-        async with large_responses:
+    async def _read_in_turn(self, tenant: str) -> None:
+        """Resume reading once there is memory, and hold that until `send` cancels this task."""
+        length = self._headers.get("content-length", "").strip()
+        size = min(int(length), MAX_BODY_BYTES) if length.isdecimal() else MAX_BODY_BYTES
+        while not self._memory.acquire(tenant, size):
+            await asyncio.sleep(_MEMORY_POLL_SECONDS)
+        try:
             self.transport.resume_reading()
             await asyncio.get_running_loop().create_future()
+        finally:
+            self._memory.release(tenant, size)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
@@ -116,21 +125,17 @@ class _Connection(asyncio.Protocol):
             self._fail(f"the response's headers are larger than {MAX_HEAD_BYTES} bytes")
         elif self._size > MAX_BODY_BYTES:
             # The status still says whether the event was processed.
+            logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self._tenant)
             self._finish(HttpResponse(self._status, {}, b"the response is too large"))
             self.transport.abort()
-        elif (
-            self._size > LARGE_RESPONSE_BYTES
-            and self._response
-            and self._large_responses
-            and not self._large_read
-        ):
+        elif self._size > LARGE_RESPONSE_BYTES and self._response and self._tenant and not self._large_read:
             self.transport.pause_reading()
-            self._large_read = asyncio.create_task(self._read_in_turn(self._large_responses))
+            self._large_read = asyncio.create_task(self._read_in_turn(self._tenant))
 
     def connection_lost(self, exc: Exception | None) -> None:
         has_length = "content-length" in self._headers or "transfer-encoding" in self._headers
         if self._status and not has_length and exc is None:
-            self._finish(HttpResponse(self._status, self._headers, b"".join(self._body)))
+            self._finish(HttpResponse(self._status, self._headers, bytes(self._body)))
         else:
             self._fail(f"the connection was closed before the response ended{f': {exc}' if exc else ''}")
 
@@ -146,11 +151,11 @@ class _Connection(asyncio.Protocol):
         self._status = status if status >= _MIN_FINAL_STATUS else 0
 
     def on_body(self, body: bytes) -> None:
-        self._body.append(body)
+        self._body += body
 
     def on_message_complete(self) -> None:
-        response = HttpResponse(self._status, self._headers, b"".join(self._body))
-        self._headers, self._body = {}, []
+        response = HttpResponse(self._status, self._headers, bytes(self._body))
+        self._headers, self._body = {}, bytearray()
         if response.status:
             self._finish(response)
             if not self._parser.should_keep_alive() or self.transport.get_write_buffer_size():
@@ -172,7 +177,7 @@ class HttpClient:
     def __init__(self) -> None:
         self._idle: dict[_Origin, list[_Connection]] = {}
         self._cleanup: asyncio.TimerHandle | None = None
-        self._large_responses = WeakValueDictionary[str, asyncio.Semaphore]()
+        self._memory = FairSemaphore[None](MAX_BODY_BYTES)
 
     async def request(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float, tenant: str = ""
@@ -186,12 +191,12 @@ class HttpClient:
             raise ValueError(f"{name!a} is not a valid header name")
         origin, start = _parse_url(method, url)
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
-        request = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode("latin-1") + body
+        head = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode("latin-1")
         try:
             connection = self._take_idle(origin) or await self._connect(origin, seconds)
         except OSError as error:
             return HttpResponse(0, {}, f"cannot connect to {origin.host}:{origin.port}: {error!r}".encode())
-        response = await connection.send(request, seconds, self._find_slots(tenant) if tenant else None)
+        response = await connection.send(head, body, seconds, tenant)
         if not connection.transport.is_closing():
             self._put_idle(origin, connection)
         return response
@@ -202,14 +207,13 @@ class HttpClient:
             self._cleanup.cancel()
         self._close_idle(0)
 
-    def _find_slots(self, tenant: str) -> asyncio.Semaphore:
-        slots = self._large_responses.get(tenant)
-        return slots or self._large_responses.setdefault(tenant, asyncio.Semaphore(MAX_LARGE_RESPONSES))
-
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
         async with asyncio.timeout(seconds):
             _, connection = await asyncio.get_running_loop().create_connection(
-                _Connection, origin.host, origin.port, ssl=_tls_context() if origin.is_secure else None
+                functools.partial(_Connection, self._memory),
+                origin.host,
+                origin.port,
+                ssl=_tls_context() if origin.is_secure else None,
             )
         return connection
 

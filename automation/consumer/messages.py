@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
-from automation.dead_letters.model import DeadLetter, Message, structured_attributes
+from automation.dead_letters.model import REJECTION_ATTRIBUTE, DeadLetter, Message, structured_attributes
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
 from automation.events.trace_context import CORRELATION_HEADER
@@ -23,6 +23,11 @@ _NEEDS_QUOTING: Final = re.compile(f"[^{re.escape(UNQUOTED)}]")
 
 ROUTE_HEADER: Final = "x-consumer-route"
 """Restricts the copy of an event to the one destination that has not received it yet."""
+UNSTORED_HEADER: Final = "x-consumer-unstored"
+"""Marks a failed event for which the dead-letter queue had no room."""
+_SINCE_HEADER: Final = "x-consumer-since"
+_TIME: Final = re.compile(r"[0-9]{1,12}\.[0-9]{3}")
+_MIN_HEADER_BYTES: Final = 256
 _PROGRESS_HEADER: Final = "x-consumer-retry"
 _PROGRESS: Final = re.compile(r"([0-9]{1,4}) ([0-9]{1,12}\.[0-9]{3})")
 
@@ -42,8 +47,21 @@ def read_progress(message: Message, now: float) -> Progress:
     return Progress(int(match[1]), float(match[2])) if match else Progress(0, now)
 
 
-def copy_for_route(message: Message, route: str, progress: Progress | None) -> Message:
-    """Return the message that waits in a backlog or retry queue, without RabbitMQ's own headers."""
+def waiting_since(message: Message) -> float | None:
+    """Return the Unix time at which the consumer first took an event, or None if the event has not waited."""
+    header = message.headers.get(_SINCE_HEADER)
+    return float(header) if isinstance(header, str) and _TIME.fullmatch(header) else None
+
+
+def stored_size(message: Message) -> int:
+    """Estimate the bytes that a message takes in a queue. RabbitMQ's own limits count only the body."""
+    header_bytes = sum(len(name) + len(str(value)) for name, value in message.headers.items())
+    return len(message.body) + max(_MIN_HEADER_BYTES, header_bytes)
+
+
+def copy_for_route(message: Message, route: str, now: float, progress: Progress | None = None) -> Message:
+    """Return the message that waits in another queue, without RabbitMQ's own headers."""
+    progress = progress or read_progress(message, now)
     headers = {
         name: value
         for name, value in message.headers.items()
@@ -51,7 +69,8 @@ def copy_for_route(message: Message, route: str, progress: Progress | None) -> M
         if name.lower() in _FORWARDED or not (name.startswith("x-") or name in ("CC", "BCC"))
     }
     headers[ROUTE_HEADER] = route
-    if progress:
+    headers[_SINCE_HEADER] = f"{waiting_since(message) or progress.started_at:.3f}"
+    if progress.retries:
         headers[_PROGRESS_HEADER] = f"{progress.retries} {progress.started_at:.3f}"
     return dataclasses.replace(message, headers=headers)
 
@@ -100,6 +119,7 @@ def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetim
     if "ce-specversion" not in headers or not headers.get("ce-type"):
         return None
     attributes = {PREFIX + name: value for name, value in header_attributes(headers).items()}
+    attributes.pop(PREFIX + REJECTION_ATTRIBUTE, None)  # The consumer stores a rejected event itself.
     return _new_message(headers["ce-type"], headers.get("content-type", ""), attributes, body, now)
 
 

@@ -3,12 +3,9 @@
 import asyncio
 from typing import Any
 
-from automation.consumer.amqp_connection import AmqpConnection, QueueFull
-from automation.consumer.messages import to_amqp_message
-from automation.dead_letters.model import DeadLetter, Message
+from automation.consumer.amqp_connection import AmqpConnection
+from automation.dead_letters.model import Message
 from automation.dead_letters.rabbitmq import Server
-from automation.errors import DependencyUnavailable, InvalidEvent
-from kn_common.state_storage.system import REAL, System
 
 
 class Publisher:
@@ -22,6 +19,12 @@ class Publisher:
         self._server = server
         self._connection: AmqpConnection | None = None
         self._connecting: asyncio.Task[AmqpConnection] | None = None
+
+    @property
+    def alarm(self) -> str:
+        """RabbitMQ's reason for blocking publishers, or ""."""
+        connection = self._connection
+        return connection.alarm if connection and not connection.closed.done() else ""
 
     async def publish(self, message: Message, exchange: str, **options: Any) -> None:
         """Return once a quorum of nodes has the message. Raises QueueFull, OSError or ValueError."""
@@ -43,21 +46,3 @@ class Publisher:
             self._connecting.cancel()
         if self._connection:
             await self._connection.close()
-
-
-class Ingress:
-    """Publishes events that arrive over HTTP to a topic exchange, with their type as routing key."""
-
-    def __init__(self, publisher: Publisher, exchange: str, system: System = REAL) -> None:
-        self._system = system
-        self._publisher = publisher
-        self._exchange = exchange
-
-    async def publish(self, event: DeadLetter) -> None:
-        """Return once the event is stored, or no queue accepts its type. Raises PlatformError."""
-        try:
-            await self._publisher.publish(to_amqp_message(event, self._system.now()), self._exchange)
-        except (QueueFull, OSError) as error:
-            raise DependencyUnavailable("RabbitMQ did not accept the event; resend it") from error
-        except ValueError as error:
-            raise InvalidEvent(f"RabbitMQ cannot store the event: {error}") from error

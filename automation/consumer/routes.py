@@ -101,6 +101,10 @@ class Routes:
         url = self.foreign_events_url or urljoin(self.service_url, FOREIGN_EVENTS_PATH)
         return self._service_destination(CUSTOM_EVENTS, CUSTOM_EVENTS, url)
 
+    def function_destination(self, function: FunctionId) -> Destination:
+        """Return a function as a receiver, under its default name."""
+        return _build_cached(self, function.third_party_id, function.parser_id)
+
     def durable_destination(self, function: Destination) -> Destination:
         """Return the control plane's endpoint that starts a function's durable runs."""
         url = urljoin(self.custom_events.url, START_EVENTS_PATH)

@@ -38,7 +38,10 @@ FALLBACK: Final = "knative-lambda-dlx"
 FALLBACK_KEY: Final = "dlq"
 BACKLOG_INFIX: Final = "-backlog-"
 RETRY_INFIX: Final = "-retry-"
-"""These follow the events queue's name in the names of the queues that the consumer declares."""
+REPLICAS_INFIX: Final = "-replicas"
+"""These follow the events queue's name in the names of what the consumer declares."""
+_MIN_EVENT_BYTES: Final = 256
+"""RabbitMQ's limits in bytes count only bodies, so queues also have a limit in events of this size."""
 _DEFAULT_EXCHANGE: Final = "amq[.]default"
 """Its name in permissions. It routes to the queue that the routing key names."""
 
@@ -67,11 +70,11 @@ CREDENTIALS: Final = "build.notifi.network/credentials"
 """Permission annotation that names the user's credentials Secret, if it comes from a store."""
 _AT_LEAST_ONCE: Final = {"dead-letter-strategy": "at-least-once"}
 """Events stay in the queue while the next queue is full, so none are lost. Requires reject-publish."""
-_EVENTS_POLICY: Final = {
+_UNLIMITED_POLICY: Final = {
     "dead-letter-exchange": FALLBACK,
     "dead-letter-routing-key": FALLBACK_KEY,
     **_AT_LEAST_ONCE,
-    **queue_limits.EVENTS,
+    **{name: value for name, value in queue_limits.EVENTS.items() if name != "max-length-bytes"},
 }
 _FORWARDING_POLICY: Final = {"dead-letter-exchange": EVENTS, **_AT_LEAST_ONCE, **queue_limits.FORWARDING}
 """The policy of a queue without consumers, which forwards events with their routing keys."""
@@ -137,22 +140,31 @@ def topology(args: TopologyArgs) -> dict[str, Manifest]:
         **{f"{queue}-queue": _queue(args, queue) for queue in FORWARDING_QUEUES},
         "dead-letters-queue": _queue(args, args.dead_letter_queue),
         "poison-queue": _queue(args, naming.poison_queue(args.dead_letter_queue)),
-        "events-policy": _policy(args, args.events_queue, _EVENTS_POLICY),
+        "events-policy": _policy(args, args.events_queue, _limited(queue_limits.EVENTS["max-length-bytes"])),
         **{f"{queue}-policy": _policy(args, queue, _FORWARDING_POLICY) for queue in FORWARDING_QUEUES},
         "dead-letters-policy": _policy(args, args.dead_letter_queue, limits),
         "poison-policy": _policy(args, naming.poison_queue(args.dead_letter_queue), limits),
-        **({"waiting-policy": _waiting_policy(args)} if args.consumer else {}),
+        **(_consumer_policies(args) if args.consumer else {}),
         **{f"{user}-user": _user(args, user) for user in users(args)},
     }
 
 
-def _waiting_policy(args: TopologyArgs) -> Manifest:
-    """Return the policy of the consumer's queues. A retry queue's arguments override its dead-lettering."""
-    policy = _policy(
-        args, f"{args.events_queue}-waiting", {**_EVENTS_POLICY, "max-length-bytes": args.backlog_bytes}
-    )
-    policy["spec"]["pattern"] = _exact_match_pattern(_waiting_queues(args))
-    return policy
+def _limited(max_bytes: int) -> dict[str, Any]:
+    return {**_UNLIMITED_POLICY, "max-length-bytes": max_bytes, "max-length": max_bytes // _MIN_EVENT_BYTES}
+
+
+def _consumer_policies(args: TopologyArgs) -> dict[str, Manifest]:
+    """Return the policies of the consumer's queues. A retry queue's arguments override its dead-lettering.
+
+    The internal queues have no limit, so that a cycle of full queues always has a way out. Nothing waits in
+    them for a subscriber, and senders cannot publish to them.
+    """
+    waiting = _policy(args, f"{args.events_queue}-waiting", _limited(args.backlog_bytes))
+    waiting["spec"]["pattern"] = _exact_match_pattern(_waiting_queues(args))
+    internal = _policy(args, f"{args.events_queue}-internal", _UNLIMITED_POLICY)
+    internal["spec"]["pattern"] = _exact_match_pattern(f"{internal_queue(args.events_queue)}.*")
+    internal["spec"]["priority"] += 1
+    return {"waiting-policy": waiting, "internal-policy": internal}
 
 
 def _waiting_queues(args: TopologyArgs) -> str:
@@ -181,7 +193,7 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     """Return the permissions of each user as patterns for write and read.
 
     The dead letter handler may configure the exclusive queue that serves as its lock, and the consumer its
-    backlog and retry queues.
+    own queues and the exchange between its replicas.
 
     The source has its own user if credentials come from a store. eventing-rabbitmq needs a Secret that
     also contains the address, which RabbitMQ's operator does not create.
@@ -196,10 +208,11 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
         PUBLISHER_USER: {"write": _exact_match_pattern(EVENTS, KNATIVE_BROKER)},
     }
     if args.consumer:
+        notices = f"{args.events_queue}{REPLICAS_INFIX}.*"
         permissions[CONSUMER_USER] = {
-            "configure": _exact_match_pattern(_waiting_queues(args)),
-            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS, _DEFAULT_EXCHANGE),
-            "read": _exact_match_pattern(args.events_queue, _waiting_queues(args)),
+            "configure": _exact_match_pattern(_waiting_queues(args), notices),
+            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS, _DEFAULT_EXCHANGE, notices),
+            "read": _exact_match_pattern(args.events_queue, _waiting_queues(args), notices),
         }
     if args.has_source and args.stored_credentials:
         permissions[SOURCE_USER] = {"read": _exact_match_pattern(args.events_queue)}

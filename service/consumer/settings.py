@@ -10,7 +10,7 @@ from typing import Final
 
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.routes import Routes
-from automation.dead_letters.rabbitmq import RabbitmqSettings
+from automation.dead_letters.rabbitmq import Server
 from automation.events.field_readers import Syntax
 from components import naming
 from service.dead_letters.settings import IN_FLIGHT_BYTES, MAX_BODY_BYTES, read_server
@@ -35,7 +35,7 @@ _WEBHOOKS: Final = Syntax("a JSON object with an http or https URL for each even
 class Settings(ProgramSettings):
     """The consumer's settings."""
 
-    letters: RabbitmqSettings
+    server: Server
     route: DispatcherConfig
     exchange: str
     """EVENTS_EXCHANGE: exchange for events that arrive over HTTP."""
@@ -54,8 +54,12 @@ def read(environ: Mapping[str, str]) -> Settings:
         queue=variables.required("EVENTS_QUEUE", QUEUE),
         routes=_read_routes(variables, environment),
         reply_exchange=variables.text("REPLY_EXCHANGE", QUEUE),
+        dead_letter_exchange=variables.required("DLQ_EXCHANGE", QUEUE),
         checks_responses=variables.flag("TENANT_ISOLATION") or False,
         prefetch=variables.integer("PREFETCH", 10, minimum=1, maximum=1000),
+        backlog_bytes=variables.integer(
+            "BACKLOG_BYTES", DispatcherConfig.backlog_bytes, minimum=1024, maximum=1024**4
+        ),
         backlog_queues=variables.integer("BACKLOG_QUEUES", 16, minimum=1, maximum=256),
         is_draining=variables.flag("DRAIN_ONLY") or False,
         retries=retries,
@@ -63,21 +67,14 @@ def read(environ: Mapping[str, str]) -> Settings:
         first_wait_seconds=variables.seconds("DELIVERY_FIRST_WAIT_SECONDS", 1, minimum=0),
         most_replays=variables.integer("REPLAY_MAX_REPLAYS", 3, minimum=1, maximum=100),
     )
-    letters = RabbitmqSettings(
-        server=read_server(variables),
-        exchange=variables.required("DLQ_EXCHANGE", QUEUE),
-        queue="",
-        poison_queue="",
-        target_exchange="",
-        target_queue="",
-    )
+    server = read_server(variables)
     exchange = variables.text("EVENTS_EXCHANGE", QUEUE) or "cloud-events"
     in_flight = variables.integer("IN_FLIGHT_BYTES", IN_FLIGHT_BYTES, minimum=1024, maximum=1024**3)
     variables.check()
     return Settings(
         log_level=log_level,
         http=http,
-        letters=letters,
+        server=server,
         route=route,
         exchange=exchange,
         in_flight_bytes=in_flight,

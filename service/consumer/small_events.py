@@ -1,6 +1,7 @@
 """Accepts small, valid events without routing and general body handling, which take most of their time.
 
-Every other request, and every failure, goes to the application, which reports errors.
+A 429 is as cheap, because overload causes one for most requests. It is counted, but not logged. Every other
+request and failure goes to the application, which reports errors.
 """
 
 import asyncio
@@ -12,16 +13,18 @@ from typing import Final
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from automation import large_payloads
-from automation.consumer.publisher import Ingress
+from automation.consumer.ingress import Ingress
 from automation.dead_letters.model import parse_dead_letter
-from automation.errors import PlatformError
+from automation.errors import PlatformError, Saturated
 from automation.events.trace_context import CORRELATION_HEADER
+from components.event_paths import ACCEPTED_HEADER
+from service.errors import error_response
 from service.middleware import SECURITY_HEADERS, RequestMetrics
 from service.request_context import TRACE_HEADER, create_request_context
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""
-_HEADERS: Final = ((b"content-length", b"0"), *SECURITY_HEADERS)
+_NO_BODY: Final = ((b"content-length", b"0"),)
 
 logger = logging.getLogger(__name__)
 
@@ -35,7 +38,8 @@ class SmallEventMiddleware:
         self._app = app
         self._ingress = ingress
         self._max_bytes = min(max_body_bytes, large_payloads.SHORT_BYTES)
-        self._requests = metrics.requests.labels("POST", "/", "202")
+        self._requests = {status: metrics.requests.labels("POST", "/", str(status)) for status in (202, 429)}
+        self._rejections = metrics.errors.labels(Saturated.error_type)
         self._seconds = metrics.request_seconds.labels("POST", "/")
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -45,8 +49,8 @@ class SmallEventMiddleware:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_BODY_SECONDS):
                     received.append(await receive())
-            if received and await self._publish(headers, received[0], send):
-                self._requests.inc()
+            if received and (status := await self._publish(headers, received[0], send)):
+                self._requests[status].inc()
                 self._seconds.observe(time.perf_counter() - started)
                 return
 
@@ -63,19 +67,25 @@ class SmallEventMiddleware:
         is_plain = len(headers) == len(scope["headers"]) and "content-encoding" not in headers
         return headers if is_plain else None
 
-    async def _publish(self, headers: dict[str, str], request: Message, send: Send) -> bool:
+    async def _publish(self, headers: dict[str, str], request: Message, send: Send) -> int | None:
+        """Return the status of the response, or None if the application must respond."""
         body = request.get("body")
         if body is None or request.get("more_body") or len(body) > self._max_bytes:
-            return False
+            return None
+        context = create_request_context(headers)
+        status, fields, content = 202, list[tuple[bytes, bytes]](_NO_BODY), b""
         try:
             event = parse_dead_letter(headers.items(), body)
-            await self._ingress.publish(event)
+            context.use_attributes(event.attributes)
+            await self._ingress.publish(event, is_accepted=ACCEPTED_HEADER in headers)
+        except Saturated as error:
+            self._rejections.inc()
+            response = error_response(error, context)
+            status, fields, content = response.status_code, response.raw_headers, bytes(response.body)
         except PlatformError:
-            return False
-        context = create_request_context(headers)
-        context.use_attributes(event.attributes)
+            return None
         ids = {CORRELATION_HEADER: context.correlation_id, TRACE_HEADER: context.trace_id}
-        id_headers = [(name.encode(), value.encode()) for name, value in ids.items() if value]
-        await send({"type": "http.response.start", "status": 202, "headers": [*_HEADERS, *id_headers]})
-        await send({"type": "http.response.body", "body": b""})
-        return True
+        fields += (*SECURITY_HEADERS, *((name.encode(), text.encode()) for name, text in ids.items() if text))
+        await send({"type": "http.response.start", "status": status, "headers": fields})
+        await send({"type": "http.response.body", "body": content})
+        return status

@@ -80,6 +80,8 @@ class Rabbit:
     """Stops the server within a context, then restarts it with its data."""
     host: str = "127.0.0.1"
     """The address of all ports."""
+    alarm: Callable[[], contextlib.AbstractContextManager[None]] | None = None
+    """Raises the memory alarm within a context."""
 
     def restart(self):
         """End the server and start it again."""
@@ -227,8 +229,8 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         f" -rabbit quorum_tick_interval {statistics_interval_ms}",
     }
 
-    def control(command):
-        subprocess.run(["rabbitmqctl", command], env=environment, capture_output=True, check=True)
+    def control(*command):
+        subprocess.run(["rabbitmqctl", *command], env=environment, capture_output=True, check=True)
 
     @contextlib.contextmanager
     def away():
@@ -237,8 +239,18 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         yield
         control("start_app")
 
+    @contextlib.contextmanager
+    def alarm():
+        control("set_vm_memory_high_watermark", "0")
+        try:
+            yield
+        finally:
+            control("set_vm_memory_high_watermark", "0.6")
+
     url = f"http://{host}:{management}"
-    server = Rabbit(amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away, host)
+    server = Rabbit(
+        amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away, host, alarm
+    )
     with (home / "out").open("ab") as out:
         process = subprocess.Popen([SERVER], env=environment, stdout=out, stderr=out, cwd=home)
     try:
@@ -341,7 +353,6 @@ def as_consumer(rabbit, vhost, tmp_path):
     return {
         "module": "service.consumer",
         "EVENTS_QUEUE": ARGS.events_queue,
-        "BACKLOG_QUEUES": "2",
         "RABBITMQ_USERNAME_FILE": str(tmp_path / "consumer"),
     }
 
@@ -411,6 +422,19 @@ def consume(start, as_consumer, subscriber):
 
 
 @pytest.fixture
+def replica(consume, subscriber):
+    """Starts a consumer that delivers to functions, and waits until it consumes."""
+
+    def start(**variables):
+        routes = {"SUBSCRIBER_TYPES": TYPE, "FUNCTION_URL": f"{subscriber.url}/{{name}}"}
+        consumer = consume(**{**routes, "REPLY_EXCHANGE": "cloud-events", **variables})
+        eventually(lambda: consumer.client.get("/ready").status_code == 200)
+        return consumer
+
+    return start
+
+
+@pytest.fixture
 def publish(rabbit, vhost):
     """Publishes an event in binary mode, with a prefix of the AMQP binding's."""
 
@@ -436,8 +460,13 @@ def look(rabbit, vhost):
     """Two functions that return the number of events in all their queues, and the dead letters."""
 
     def events():
+        # The leader's only unacknowledged message at rest is its directory.
         queues = rabbit.call("GET", f"queues/{vhost}")
-        counts = [queue.get("messages") for queue in queues if queue["name"].startswith(ARGS.events_queue)]
+        counts = [
+            queue.get("messages_ready" if queue["name"].endswith("-leader") else "messages")
+            for queue in queues
+            if queue["name"].startswith(ARGS.events_queue) and queue["durable"]
+        ]
         return None if None in counts else sum(counts)
 
     def letters():

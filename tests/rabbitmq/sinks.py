@@ -59,6 +59,7 @@ class Forked:
             self._process.start()
             self.stdout = os.fdopen(os.dup(reader.fileno()))
         self.kill, self.terminate = self._process.kill, self._process.terminate
+        self.pid = self._process.pid
 
     def wait(self, seconds=None):
         """Return the exit status; None: it still runs."""

@@ -1,13 +1,17 @@
 """Tests the AMQP consumer: no event is lost, and none is acknowledged before delivery."""
 
+import datetime
 import json
 from functools import partial
 
+import aio_pika
+import pamqp.encode
 import pytest
 
 from components.manifests.rabbitmq_topology import CONSUMER_USER
 from tests.rabbitmq.conftest import ARGS, TYPE, Operator
 from tests.rabbitmq.proxy import Proxy
+from tests.rabbitmq.senders import invoke, list_backlogs, path, post
 from tests.rabbitmq.sinks import Forked, spawn
 from tests.waiting import eventually
 
@@ -103,20 +107,76 @@ def test_killed_consumer_events_are_redelivered(consume, publish, subscriber, lo
     eventually(lambda: look[0]() == 0)
 
 
-def test_no_ack_until_dead_letter_is_stored(consume, publish, subscriber, look, rabbit, vhost):
+def test_dead_letter_takes_the_fallback_exchange_without_a_binding(
+    consume, publish, subscriber, look, rabbit, vhost
+):
     subscriber.answers["bad"] = [400]
     bindings = f"bindings/{vhost}/e/knative-lambda-dlq/q/{ARGS.dead_letter_queue}"
     (bound,) = rabbit.call("GET", bindings)
     rabbit.call("DELETE", f"{bindings}/{bound['properties_key'].replace('#', '%23')}")
     consume()
+
     publish("bad")
-    eventually(lambda: subscriber.seen)
-    assert eventually(lambda: look[0]() == 1)
 
-    rabbit.call("POST", bindings, {"routing_key": "dlq.#"})
-
-    eventually(lambda: len(look[1]()) == 1)
+    (dead_letter,) = eventually(look[1])
+    assert dead_letter["properties"]["headers"]["cloudEvents:id"] == "bad"
     eventually(lambda: look[0]() == 0)
+
+
+def test_unroutable_event_is_not_accepted(replica, rabbit, vhost):
+    consumer, bindings = replica(), f"bindings/{vhost}/e/cloud-events/q/{ARGS.events_queue}"
+    rabbit.call("DELETE", f"{bindings}/%2523")
+
+    response = post(consumer, "e-1", "order.paid")
+
+    assert (response.status_code, response.json()["error"]) == (
+        503,
+        "no queue is bound to cloud-events; resend it",
+    )
+    assert post(consumer, "e-2", TYPE).status_code == 202
+
+
+@pytest.mark.parametrize("is_property", [True, False])
+async def test_timestamp_in_microseconds_breaks_nothing(
+    consume, subscriber, look, rabbit, vhost, monkeypatch, is_property
+):
+    """Delivery does not need the property. An unreadable header leaves a dead letter without properties."""
+    microseconds = (2**50).to_bytes(8, "big")
+    monkeypatch.setitem(pamqp.encode.METHODS, "timestamp", lambda _: microseconds)
+    monkeypatch.setattr(pamqp.encode, "timestamp", lambda _: microseconds)
+    body, now = b'{"id": "e-1"}', datetime.datetime.now(datetime.UTC)
+    headers = {"ce-specversion": "1.0", "ce-id": "e-1", "ce-source": "s", "ce-type": TYPE}
+    message = aio_pika.Message(
+        body,
+        **{"headers": headers, "timestamp": now} if is_property else {"headers": headers | {"ce-time": now}},
+    )
+    subscriber.answers["e-1"] = [200 if is_property else 400]
+    consume()
+
+    async with await aio_pika.connect(
+        f"amqp://guest:guest@{rabbit.host}:{rabbit.amqp_port}/{vhost}"
+    ) as connection:
+        await (await (await connection.channel()).get_exchange("cloud-events")).publish(message, TYPE)
+
+    ((_, _, received, _),) = eventually(lambda: list(subscriber.seen))
+    assert ("ce-type" in received) == is_property
+    if not is_property:
+        (dead_letter,) = eventually(look[1])
+        assert dead_letter["payload"] == body.decode()
+        assert "ce-time" not in dead_letter["properties"]["headers"]
+
+
+def test_lost_connection_does_not_exceed_a_concurrency_limit(replica, subscriber, vhost, proxy):
+    subscriber.settings.update(slow={"concurrency": 1, "durable": False})
+    subscriber.hold(path("slow"))
+    consumer = replica(RABBITMQ_URL=f"amqps://{proxy.host}:{proxy.port}/{vhost}")
+    invoke(consumer, "slow")
+    eventually(lambda: subscriber.running[path("slow")])
+
+    proxy.cut()
+
+    eventually(lambda: list_backlogs(consumer))
+    assert subscriber.peak[path("slow")] == 1
 
 
 def test_service_ends_on_sigterm(consume, publish, subscriber):

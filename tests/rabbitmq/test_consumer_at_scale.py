@@ -9,50 +9,23 @@ from functools import partial
 import httpx
 import pytest
 
-from automation.calls.routing_decisions import MEDIA_TYPE, NO_SUBSCRIBERS_HEADER
+from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, TYPE
+from tests.rabbitmq.senders import (
+    DEFERRED,
+    DROPPED,
+    decide,
+    invoke,
+    list_backlogs,
+    path,
+    post,
+    queue_depths,
+    start_two,
+)
 from tests.waiting import eventually
 
 RESPONSE = "io.knative.lambda.response.success"
-DEFERRED = 'knative_lambda_delivery_deferrals_total{receiver="function"}'
-DROPPED = 'knative_lambda_deliveries_total{outcome="dropped",receiver="nobody"}'
-
-
-@pytest.fixture
-def replica(consume, subscriber):
-    """Starts a consumer that delivers to functions, and waits until it consumes."""
-
-    def start(**variables):
-        routes = {"SUBSCRIBER_TYPES": TYPE, "FUNCTION_URL": f"{subscriber.url}/{{name}}"}
-        consumer = consume(**{**routes, "REPLY_EXCHANGE": "cloud-events", **variables})
-        eventually(lambda: consumer.client.get("/ready").status_code == 200)
-        return consumer
-
-    return start
-
-
-def path(function):
-    return f"/lambda-acme-{function}"
-
-
-def post(consumer, name, event_type=START_EVENT, subject="", body=b"{}", **extensions):
-    attributes = {"specversion": "1.0", "id": name, "source": "network.notifi.acme", "type": event_type}
-    headers = {f"ce-{key}": value for key, value in {**attributes, "subject": subject, **extensions}.items()}
-    return consumer.client.post("/", headers=headers, content=body)
-
-
-def invoke(consumer, function, count=1, **options):
-    """Send events to a function, and return their IDs."""
-    names = [f"{function}-{number}" for number in range(count)]
-    for name in names:
-        assert post(consumer, name, subject=function, **options).status_code == 202
-    return names
-
-
-def queue_depths(rabbit, vhost, infix):
-    queues = rabbit.call("GET", f"queues/{vhost}")
-    return sorted(queue.get("messages", 0) for queue in queues if infix in queue["name"])
 
 
 def wait_for_acknowledgements(rabbit, vhost, count):
@@ -86,19 +59,22 @@ def test_backlog_of_one_function_blocks_no_other(replica, subscriber, look, rabb
     assert sorted(name for name in subscriber.delivered() if name in waiting) == sorted(waiting)
 
 
-def test_second_backlog_gets_its_own_queue(replica, subscriber, rabbit, vhost):
-    consumer = replica(PREFETCH="10")
-    # With two queues, these functions search in the same order.
-    for function in ("a", "b"):
-        subscriber.settings[function] = {"concurrency": 1, "durable": False}
+def test_function_without_a_backlog_waits_behind_none(replica, subscriber):
+    """A limit of 1 is too low for two replicas, so the leader delivers all of these events."""
+    busy = [f"busy{number}" for number in range(18)]
+    subscriber.settings.update({name: {"concurrency": 1, "durable": False} for name in (*busy, "idle")})
+    decide(subscriber, "/foreign-events", "idle", reusable=True)
+    consumers = start_two(replica)
+    for function in busy:
         subscriber.hold(path(function))
-        names = invoke(consumer, function, 30)
-        eventually(lambda: queue_depths(rabbit, vhost, "-backlog-")[-1] >= 29)
-    eventually(lambda: consumer.metric(DEFERRED) == 58)
+        invoke(consumers[0], function, 3)
+    eventually(lambda: [backlog["events"] for backlog in list_backlogs(consumers[1])] == [2] * len(busy))
 
-    subscriber.gates[path("b")].set()
+    for number in range(80):
+        post(consumers[1], f"e-{number}", "order.paid")
 
-    eventually(lambda: set(subscriber.delivered()) == set(names))
+    eventually(lambda: subscriber.paths.count(path("idle")) == 80)
+    assert subscriber.peak[path("idle")] == 1
 
 
 def test_hanging_functions_leave_room_in_the_events_queue(replica, subscriber):
@@ -117,15 +93,11 @@ def test_hanging_functions_leave_room_in_the_events_queue(replica, subscriber):
 def test_replicas_share_a_concurrency_limit(replica, subscriber, look, limit):
     subscriber.settings.update(busy={"concurrency": limit, "durable": False})
     subscriber.hold(path("busy"))
-    consumers = [replica(), replica()]
-    eventually(
-        lambda: all(consumer.metric("knative_lambda_consumer_replicas") == 2 for consumer in consumers)
-    )
+    consumers = start_two(replica)
 
     names = invoke(consumers[0], "busy", 40)
 
-    deferrals = 40 if limit == 1 else 40 - limit
-    eventually(lambda: sum(consumer.metric(DEFERRED) for consumer in consumers) == deferrals)
+    eventually(lambda: sum(consumer.metric(DEFERRED) for consumer in consumers) == 40 - limit)
     eventually(lambda: subscriber.running[path("busy")] == limit)
     subscriber.release_all()
     eventually(lambda: sorted(subscriber.delivered()) == sorted(names) and look[0]() == 0)
@@ -142,7 +114,7 @@ def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, 
     first.process.kill()
 
     replica(**options)
-    rabbit.reject_next(vhost, f"{ARGS.events_queue}-retry-1")  # ends the backoff
+    rabbit.reject_next(vhost, f"{ARGS.events_queue}-retry-step-1")  # ends the backoff
 
     (dead_letter,) = eventually(look[1])
     assert dead_letter["properties"]["headers"]["x-death-count"] == 1
@@ -182,12 +154,6 @@ def test_durable_function_events_go_to_the_control_plane(replica, subscriber):
     post(consumer, "later", subject="flow")
 
     eventually(lambda: subscriber.paths[-1] == path("flow"))
-
-
-def decide(subscriber, path, *functions, reusable):
-    subscriber.replies[path] = {"content-type": MEDIA_TYPE}
-    decision = {"functions": [["acme", name] for name in functions], "reusable": reusable}
-    subscriber.bodies[path] = json.dumps(decision).encode()
 
 
 def test_invokes_the_subscribers_of_each_custom_event(replica, subscriber):
@@ -246,24 +212,7 @@ def test_skips_responses_without_subscribers(replica, subscriber):
     eventually(lambda: post(consumer, "subscribed", RESPONSE) and "subscribed" in subscriber.delivered())
 
 
-def test_full_backlog_queue_makes_replayable_dead_letters(replica, subscriber, look, rabbit, vhost):
-    policy = {"pattern": "-backlog-", "priority": 20, "apply-to": "queues"}
-    limits = {"max-length": 3, "overflow": "reject-publish"}
-    rabbit.call("PUT", f"policies/{vhost}/small", {**policy, "definition": limits})
-    subscriber.settings.update(busy={"concurrency": 1, "durable": False})
-    subscriber.hold(path("busy"))
-    consumer = replica(PREFETCH="2")
-
-    names = invoke(consumer, "busy", 30)
-
-    eventually(look[1])
-    subscriber.release_all()
-    eventually(lambda: look[0]() == 0 and len(look[1]()) + len(subscriber.delivered()) == len(names))
-    letters = eventually(look[1])
-    assert {letter["properties"]["headers"]["ce-knativeerrorcode"] for letter in letters} == {"429"}
-
-
-@pytest.mark.parametrize("queue", ["-retry-1", "-backlog-0"])
+@pytest.mark.parametrize("queue", ["-retry-step-1", "-backlog-internal"])
 def test_deleted_queue_is_declared_again(replica, subscriber, rabbit, vhost, queue):
     subscriber.answers["f-0"] = [503, 200]
     consumer = replica()
@@ -361,7 +310,7 @@ def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscrib
 
 def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, rabbit, vhost, request):
     subscriber.settings.update(busy={"concurrency": 1, "durable": False})
-    subscriber.answers["busy-5"] = [503]
+    subscriber.answers["busy-5"] = [503, 200]
     subscriber.hold(path("busy"))
     first = replica()
     names = invoke(first, "busy", 20)
@@ -374,7 +323,7 @@ def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, ra
     names += invoke(draining, "new")
     subscriber.release_all()
 
-    # The source gets the interrupted event, the retry and the new event. The consumer delivers the backlog.
-    for_broker = {"busy-0", "busy-5", "new-0"}
+    # The source gets the interrupted event and the new one. The consumer delivers the backlog and the retry.
+    for_broker = {"busy-0", "new-0"}
     eventually(lambda: {message.headers["ce-id"] for message in source} == for_broker)
     eventually(lambda: for_broker | set(subscriber.delivered()) == set(names) and look[0]() == 0)

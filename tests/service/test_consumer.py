@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, Saturated
 from service.consumer import __main__ as consumer
 from service.consumer.settings import read
 from service.variables import SettingsError
@@ -39,10 +39,22 @@ async def test_small_and_large_events_get_the_same_response(monkeypatch, mode):
     assert 'http_requests_total{method="POST",path="/",status="202"} 2.0' in await client.scrape()
 
 
+async def test_small_and_large_events_get_the_same_429(monkeypatch):
+    monkeypatch.setattr(consumer.Ingress, "publish", AsyncMock(side_effect=Saturated("the backlog is full")))
+    client = Client(consumer.create_app(read(REQUIRED_VARIABLES)))
+    events = [binary(data="x" * size, correlationid="order-17", traceparent=TRACE) for size in (1, 20_000)]
+
+    small, large = [await client.post_event(event) for event in events]
+
+    assert (small.status_code, small.headers["retry-after"]) == (429, "5")
+    assert (small.json()["error"], dict(small.headers)) == (large.json()["error"], dict(large.headers))
+    assert 'http_requests_total{method="POST",path="/",status="429"} 2.0' in await client.scrape()
+
+
 async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
-    dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2, replicas=1), []
+    dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2, replicas=1, stalled_seconds=0), []
     monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: arguments.extend(parts) or dispatcher)
-    client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[-1]
+    client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[0].metrics
     value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}
     assert (await client.status("/ready"), value("knative_lambda_consuming")) == (200, 1)
     assert value("knative_lambda_deliveries_total", delivered) == 0

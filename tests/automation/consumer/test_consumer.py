@@ -1,15 +1,21 @@
 """Publishing to RabbitMQ and dispatching without Triggers. tests/rabbitmq uses a real queue."""
 
+import asyncio
 import re
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from automation.calls.messages import start_event
 from automation.consumer.amqp_connection import QueueFull
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.delivery import Deliveries
+from automation.consumer.ingress import Ingress
+from automation.consumer.intake import Intake
 from automation.consumer.messages import event_attributes, reply_message, request_headers, to_amqp_message
-from automation.consumer.publisher import Ingress
+from automation.consumer.received import MessageTasks, Received
+from automation.consumer.replica import Replica
 from automation.consumer.routes import Routes
 from automation.dead_letters.model import Message, parse_dead_letter
 from automation.errors import DependencyUnavailable
@@ -35,6 +41,22 @@ def message(content_type=None, headers=None, body=b"{}"):
     """Return a message with a content type as its property, and these headers."""
     defaults = {"routing_key": "order.paid", "message_id": None, "timestamp": None}
     return Message(content_type=content_type, headers=EVENT | (headers or {}), body=body, **defaults)
+
+
+def create_replica(routes, publisher):
+    replica = Replica(Mock(), DispatcherConfig(queue="events", routes=routes), Mock())
+    replica.publisher = publisher
+    return replica
+
+
+async def process(event, routes, publisher):
+    """Process one message of the events queue until it is acknowledged."""
+    replica, tasks = create_replica(routes, publisher), MessageTasks()
+    deliveries, connection = Deliveries(replica), Mock(closed=asyncio.Future())
+    Intake(replica, deliveries, tasks).start(Received(connection, "events", 7, event))
+    await asyncio.wait(tasks.running)
+    deliveries.close()
+    connection.acknowledge.assert_called_once_with(7)
 
 
 def urls(attributes, routes=ROUTES):
@@ -67,7 +89,10 @@ def test_reads_structured_and_encoded_attributes():
 
 async def test_publishes_by_type_or_asks_for_resend():
     publisher = AsyncMock(**{"publish.side_effect": [None, OSError("reset"), QueueFull()]})
-    event, ingress = parse_dead_letter(EVENT.items(), b"{}"), Ingress(publisher, "events")
+    event, ingress = (
+        parse_dead_letter(EVENT.items(), b"{}"),
+        Ingress(create_replica(ROUTES, publisher), "events"),
+    )
     await ingress.publish(event)
     sent, exchange = publisher.publish.await_args.args
     assert (sent.body, exchange, sent.routing_key) == (b"{}", "events", "order.paid")

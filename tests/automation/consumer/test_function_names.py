@@ -1,17 +1,13 @@
 """The consumer delivers to a default name only if it cannot be another function's."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
-from automation.consumer.config import DispatcherConfig
-from automation.consumer.delivery import Deliveries, Received
 from automation.consumer.messages import read_progress
-from automation.consumer.queues import WaitingQueues
 from automation.events.model import FunctionId
 from components.manifests.function import START_EVENT, start_source
-from kn_common.state_storage.system import REAL
 from tests.automation.colliding_ids import PRODUCTION
-from tests.automation.consumer.test_consumer import ROUTES, message
+from tests.automation.consumer.test_consumer import ROUTES, message, process
 from tests.automation.tables import cases
 from tests.tinyserver import Response, TinyServer
 
@@ -40,10 +36,7 @@ async def test_name_that_receives_an_event(function, settings, name):
         server.handler = respond
         urls = {"foreign_events_url": server.url, "function_url": f"{server.url}/{{name}}"}
         routes = replace(ROUTES, service_url=server.url, **urls)
-        config = DispatcherConfig(queue="events", routes=routes)
-        deliveries = Deliveries(WaitingQueues("events", 1), publisher, Mock(), config, Mock(), REAL)
-        await deliveries.start(Received(Mock(), "events", 7, message(headers=headers)))
-        deliveries.close()
+        await process(message(headers=headers), routes, publisher)
 
     assert [path for path in paths if path.startswith("/lambda-")] == ([f"/{name}"] if name else [])
     postponed = [read_progress(call.args[0], 0).retries for call in publisher.publish.call_args_list]

@@ -12,17 +12,14 @@ import pytest
 from pamqp import commands, heartbeat
 
 from automation.consumer import amqp_frames as frames
-from automation.consumer.amqp_connection import AmqpConnection
+from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked
 from automation.consumer.config import DispatcherConfig
-from automation.consumer.delivery import Deliveries, Received
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpResponse
-from automation.consumer.queues import WaitingQueues
+from automation.consumer.replica import Replica
 from automation.dead_letters.rabbitmq import Server
-from automation.errors import DependencyUnavailable
-from kn_common.state_storage.system import REAL
-from tests.automation.consumer.test_consumer import ROUTES, message
+from tests.automation.consumer.test_consumer import ROUTES, message, process
 from tests.tinyserver import Response, TinyServer
 
 pytestmark = pytest.mark.virtual_clock
@@ -145,7 +142,7 @@ async def test_unconfirmed_event_closes_the_connection(connection, rabbitmq):
 async def test_dispatcher_reconnects_with_backoff(monkeypatch):
     connect, times = fail_repeatedly(ConnectionRefusedError(), 100)
     monkeypatch.setattr(AmqpConnection, "open", connect)
-    dispatcher = Dispatcher(Mock(), Mock(), Mock(), CONFIG, Mock())
+    dispatcher = Dispatcher(Replica(Mock(), CONFIG, Mock()))
     asyncio.get_running_loop().call_later(100, dispatcher.stop)
 
     await dispatcher.run(grace_seconds=10)
@@ -153,35 +150,34 @@ async def test_dispatcher_reconnects_with_backoff(monkeypatch):
     assert pauses_between(times) == [1, 2, 4, 8, 16, 30, 30]
 
 
-async def deliver(status, publish, store_dead_letter):
-    """Process one event whose subscriber responds with `status`."""
+@pytest.mark.parametrize("status", [503, 400], ids=["retry", "dead letter"])
+async def test_publishing_is_tried_with_backoff_while_rabbitmq_is_unreachable(status):
+    publish, times = fail_repeatedly(ConnectionError("reset"), 7)
+
     with TinyServer() as subscriber:
         subscriber.handler = lambda request: Response(status)
         routes = replace(ROUTES, service_url=subscriber.url, service_types=frozenset())
-        queues, config = WaitingQueues(CONFIG.queue, 1), replace(CONFIG, routes=routes)
-        deliveries = Deliveries(
-            queues, Mock(publish=publish), Mock(put=store_dead_letter), config, Mock(), REAL
-        )
-        connection = Mock(call=AsyncMock())
-        await deliveries.start(Received(connection, CONFIG.queue, 7, message()))
-        deliveries.close()
-    connection.acknowledge.assert_called_once_with(7)
-
-
-async def test_retry_queue_is_tried_with_backoff_until_it_has_the_event():
-    publish, times = fail_repeatedly(ConnectionError("reset"), 3)
-
-    await deliver(503, publish, store_dead_letter=None)
-
-    assert pauses_between(times) == [1, 2, 4]
-
-
-async def test_dead_letter_is_tried_with_backoff_until_it_is_stored():
-    store_dead_letter, times = fail_repeatedly(DependencyUnavailable("the queue is full"), 7)
-
-    await deliver(400, None, store_dead_letter)
+        await process(message(), routes, Mock(publish=publish))
 
     assert pauses_between(times) == [1, 2, 4, 8, 16, 30, 30]
+
+
+async def test_alarm_fails_publications_at_once_and_keeps_the_connection(connection, rabbitmq):
+    unconfirmed = connection.publish(message(), "events")
+    rabbitmq.send(commands.Connection.Blocked("low on memory"), channel=0)
+
+    with pytest.raises(PublishingBlocked, match="low on memory"):
+        await unconfirmed
+    await asyncio.sleep(20)
+    with pytest.raises(PublishingBlocked):
+        connection.publish(message(), "events")
+    rabbitmq.send(commands.Connection.Unblocked(), channel=0)
+    await asyncio.sleep(1)
+    confirmed = connection.publish(message(), "events")
+    rabbitmq.send(commands.Basic.Ack(1))
+    rabbitmq.send(commands.Basic.Ack(2))
+
+    await confirmed
 
 
 def settings_response(concurrency):

@@ -1,0 +1,109 @@
+"""What each replica knows about the backlogs. The leader keeps it current."""
+
+import dataclasses
+import json
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from automation.events.model import FunctionId
+from kn_common.state_storage.system import System
+
+_PAUSE_SECONDS: Final = 2.0
+_MAX_ID_CHARACTERS: Final = 256
+
+
+class Subscriber(NamedTuple):
+    """The owner of a concurrency limit and of a backlog."""
+
+    name: str
+    """A function's Kubernetes name, or a route of the control plane."""
+    function: FunctionId | None = None
+
+    @property
+    def tenant(self) -> str:
+        """The function's tenant, or "" for the platform."""
+        return self.function.owner if self.function else ""
+
+    @property
+    def key(self) -> str:
+        """What an event itself says about its subscriber. A function's name needs the control plane."""
+        return str(self.function or self.name)
+
+
+@dataclass(kw_only=True)
+class Backlog:
+    """The events that wait in a subscriber's queue. The field names are stored in RabbitMQ."""
+
+    subscriber: Subscriber
+    has_record: bool = False
+    """Whether the control plane knew the function. If it no longer does, the function was deleted."""
+    events: int = 0
+    size_bytes: int = 0
+    largest_bytes: int = 0
+    """The size of the largest event, for which a replica reserves memory before it reads one."""
+    oldest_at: float = 0.0
+    """The Unix time at which the oldest event was added."""
+    is_full: bool = False
+    """Whether senders get 429. Some room remains for the events that were accepted before."""
+    is_overflowing: bool = False
+    """Whether that room is used up too."""
+
+    def age_seconds(self, now: float) -> float:
+        """Return how long the oldest event has waited."""
+        return max(0.0, now - self.oldest_at) if self.events else 0.0
+
+
+def encode_backlogs(backlogs: Iterable[Backlog]) -> bytes:
+    """Return a list of backlogs as JSON."""
+
+    def encode(backlog: Backlog) -> dict[str, object]:
+        name, function = backlog.subscriber
+        ids = (function.third_party_id, function.parser_id) if function else ()
+        # Senders choose these strings, and those of a function that exists are shorter.
+        return vars(backlog) | {"subscriber": [name, *(text[:_MAX_ID_CHARACTERS] for text in ids)]}
+
+    return json.dumps([encode(backlog) for backlog in backlogs]).encode()
+
+
+def decode_backlogs(body: bytes) -> list[Backlog]:
+    """Parse the result of `encode_backlogs`. Fields of later releases are ignored."""
+    known, backlogs = {field.name for field in dataclasses.fields(Backlog)}, []
+    for fields in json.loads(body):
+        name, *ids = fields["subscriber"]
+        fields["subscriber"] = Subscriber(name, FunctionId(*ids) if ids else None)
+        backlogs.append(Backlog(**{name: value for name, value in fields.items() if name in known}))
+    return backlogs
+
+
+class Backlogs:
+    """The current backlogs, and whose senders must wait. Use it from one event loop only."""
+
+    def __init__(self, system: System) -> None:
+        self._system = system
+        self.by_name: dict[str, Backlog] = {}
+        self._full: set[Hashable] = set()
+        self._paused_until: dict[Hashable, float] = {}
+
+    def replace(self, backlogs: Iterable[Backlog]) -> None:
+        """Use a new description of all backlogs."""
+        self.by_name = {backlog.subscriber.name: backlog for backlog in backlogs}
+        self._full = {backlog.subscriber.key for backlog in self.by_name.values() if backlog.is_full}
+
+    def pause_senders(self, key: Hashable) -> None:
+        """Treat a subscriber, or the origin of custom events, as full for a moment."""
+        self._paused_until.pop(key, None)
+        self._paused_until[key] = self._system.monotonic() + _PAUSE_SECONDS
+
+    def has_full(self) -> bool:
+        """Return whether `is_full` is true for any key."""
+        while self._paused_until:
+            key, until = next(iter(self._paused_until.items()))
+            if until > self._system.monotonic():
+                return True
+            del self._paused_until[key]
+        return bool(self._full)
+
+    def is_full(self, key: Hashable) -> bool:
+        """Return whether the senders of a `Subscriber.key` or of an origin must wait."""
+        return self.has_full() and (key in self._full or key in self._paused_until)

@@ -1,0 +1,53 @@
+"""Accepts the events that arrive over HTTP, and pushes overload back to their senders."""
+
+from collections.abc import Mapping
+
+from automation.calls.routing_decisions import origin_of
+from automation.consumer.amqp_connection import PublishingBlocked, QueueFull
+from automation.consumer.backlogs import Subscriber
+from automation.consumer.messages import to_amqp_message
+from automation.consumer.outbox import Outbox
+from automation.consumer.replica import Replica
+from automation.consumer.routes import FUNCTION
+from automation.dead_letters.model import DeadLetter
+from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
+
+
+class Ingress:
+    """Publishes events to a topic exchange, with their type as routing key."""
+
+    def __init__(self, replica: Replica, exchange: str) -> None:
+        self._replica = replica
+        self._outbox = Outbox(replica)
+        self._exchange = exchange
+
+    async def publish(self, event: DeadLetter, *, is_accepted: bool = False) -> None:
+        """Return once a queue has the event. Raises PlatformError.
+
+        `is_accepted` says that it results from an accepted event, whose sender can no longer retry.
+        """
+        if not is_accepted and self._replica.backlogs.has_full():
+            self._require_room(event.attributes)
+        message = to_amqp_message(event, self._replica.system.now())
+        try:
+            if is_accepted:
+                await self._outbox.publish(message, self._exchange)
+            else:
+                await self._replica.publisher.publish(message, self._exchange, mandatory=True)
+        except PublishingBlocked as error:
+            raise DependencyUnavailable(f"RabbitMQ has an alarm ({error}); resend the event later") from error
+        except QueueFull as error:
+            raise DependencyUnavailable(f"{error}; resend it") from error
+        except OSError as error:
+            raise DependencyUnavailable("RabbitMQ did not accept the event; resend it") from error
+        except ValueError as error:
+            raise InvalidEvent(f"RabbitMQ cannot store the event: {error}") from error
+
+    def _require_room(self, attributes: Mapping[str, str]) -> None:
+        """Only the main receiver counts. Every command is also a custom event, for example."""
+        backlogs, destinations = self._replica.backlogs, self._replica.config.routes.destinations(attributes)
+        if backlogs.is_full(origin_of(attributes)):
+            raise Saturated(f"the backlog of each subscriber of {attributes['type']} is full; retry later")
+        for main in sorted(destinations, key=lambda destination: destination.route != FUNCTION)[:1]:
+            if backlogs.is_full(key := Subscriber(main.subscriber, main.function).key):
+                raise Saturated(f"the backlog of {key} is full; retry later")

@@ -1,0 +1,143 @@
+"""Decides whether a new event is delivered now, or moves to its subscriber's backlog.
+
+No event waits here for a subscriber or for room in a queue, because all tenants share the prefetch count.
+The exception is an alarm of RabbitMQ. Nothing can move then, so an event waits for its slot where it is.
+"""
+
+import asyncio
+import itertools
+from collections import Counter
+from typing import Final
+
+from automation import large_payloads
+from automation.consumer import messages
+from automation.consumer.amqp_connection import AmqpConnection
+from automation.consumer.delivery import Deliveries, Target
+from automation.consumer.http_client import HttpResponse
+from automation.consumer.leader import Leader
+from automation.consumer.received import MessageTasks, Received
+from automation.consumer.replica import Replica
+from automation.consumer.routes import Destination
+
+_DIRECT_SHARE: Final = 0.8
+"""The share of a queue's prefetch count that running deliveries may hold.
+
+The rest keeps the queue moving while those hang.
+"""
+MAX_TRANSIT_BYTES: Final = 16 * 2**20
+"""Reading pauses while this much is neither being delivered nor stored in another queue."""
+_BACKLOG_FULL: Final = HttpResponse(429, {}, b"too many events are waiting for this subscriber")
+"""Recorded in the dead letter. With this status, it is replayed automatically."""
+
+
+class Intake:
+    """Processes the messages of the shared queues. Use it from one event loop only."""
+
+    def __init__(self, replica: Replica, deliveries: Deliveries, tasks: MessageTasks) -> None:
+        self.leader: Leader | None = None
+        self._replica = replica
+        self._deliveries = deliveries
+        self._tasks = tasks
+        self._direct_counts = Counter[str]()
+        self._transit_bytes = 0
+        self._connection: AmqpConnection | None = None
+        """The current connection. Events of an earlier one may still be in memory."""
+
+    def is_leader(self) -> bool:
+        """Return whether this replica is the leader."""
+        return self.leader is not None and self.leader.is_active
+
+    def start(self, received: Received) -> None:
+        """Start the work for a message, or settle it if there is none."""
+        connection, _, tag, message = received
+        self._connection = connection
+        if messages.UNSTORED_HEADER in message.headers:
+            connection.reject(tag, requeue=False)
+        elif len(message.body) > large_payloads.SHORT_BYTES:
+            self._count_transit(received, +1)
+            self._tasks.start(received, self._process_large(received))
+        elif destinations := self._find_destinations(received, messages.event_attributes(message)):
+            self._tasks.start(received, self._process(received, destinations))
+        else:
+            self._tasks.settle(connection, tag)
+
+    def _find_destinations(self, received: Received, attributes: dict[str, str]) -> list[Destination]:
+        routes, subscriptions = self._replica.config.routes, self._deliveries.attempts.subscriptions
+        destinations = [
+            destination
+            for destination in received.find_destinations(routes, attributes)
+            if not (destination is routes.custom_events and subscriptions.has_no_subscribers(attributes))
+        ]
+        if not destinations:
+            self._replica.metrics.count_dropped()
+        return destinations
+
+    def _count_transit(self, received: Received, change: int) -> None:
+        """Count a large event once for each of its receivers that it is on its way to."""
+        if (size := len(received.message.body)) > large_payloads.SHORT_BYTES:
+            self._transit_bytes += change * size
+            if self._connection:
+                self._connection.set_reading(self._transit_bytes <= MAX_TRANSIT_BYTES)
+
+    async def _process_large(self, received: Received) -> None:
+        try:
+            attributes = await received.read_attributes(self._deliveries.outbox)
+        finally:
+            self._count_transit(received, -1)
+        await self._process(received, self._find_destinations(received, attributes))
+
+    async def _process(self, received: Received, destinations: list[Destination]) -> None:
+        self._count_transit(received, len(destinations))
+        if len(destinations) == 1:
+            await self._dispatch(received, destinations[0])
+        else:
+            # Each runs to its end, even if another one fails.
+            dispatches = (self._dispatch(received, destination) for destination in destinations)
+            for error in filter(None, await asyncio.gather(*dispatches, return_exceptions=True)):
+                raise error
+
+    async def _dispatch(self, received: Received, destination: Destination) -> None:
+        try:
+            target = await self._acquire_or_defer(received, destination)
+        finally:
+            self._count_transit(received, -1)
+        if target:
+            self._direct_counts[received.queue] += 1
+            try:
+                await self._deliveries.deliver(received.message, target, target.subscriber.name)
+            finally:
+                self._direct_counts[received.queue] -= 1
+
+    async def _acquire_or_defer(self, received: Received, destination: Destination) -> Target | None:
+        """Return the target once the event has a slot, or None once it is stored elsewhere."""
+        deliveries, message = self._deliveries, received.message
+        for failures in itertools.count(1):
+            target = await deliveries.resolve(destination)
+            if received.connection.closed.done() or await deliveries.skip(message, target):
+                break
+            if (
+                (not target.needs_leader or self.is_leader())
+                and self._direct_counts[received.queue] < _DIRECT_SHARE * self._replica.config.prefetch
+                and deliveries.memory.has_room(target.subscriber, len(message.body))
+                and deliveries.slots.try_acquire(target.subscriber.name, target.limit)
+            ):
+                return target
+            try:
+                if not await self._defer(received, target):
+                    await deliveries.dead_letter(message, target, _BACKLOG_FULL)
+                break
+            except OSError as error:
+                await deliveries.outbox.pause(error, failures)
+        return None
+
+    async def _defer(self, received: Received, target: Target) -> bool:
+        """Move an event towards its backlog. Return False if that has no room."""
+        replica, copy = self._replica, self._deliveries.copy(received.message, target)
+        if self.leader and self.leader.is_active:
+            has_record = bool(target.settings.has_record)
+            if is_stored := await self.leader.add(target.subscriber, copy, has_record=has_record):
+                replica.metrics.count_deferral(target.destination.receiver)
+            return is_stored
+        if (backlog := replica.backlogs.by_name.get(target.subscriber.name)) and backlog.is_overflowing:
+            return False
+        return await self._deliveries.outbox.enqueue(copy, replica.queues.leader)

@@ -1,0 +1,230 @@
+"""Creates, fills and deletes the backlog queues.
+
+AMQP cannot list queues, and cannot delete a quorum queue only if it is empty. One replica therefore does
+this work: the one to which RabbitMQ delivers the leader queue. It keeps a *directory* of the backlogs in that
+queue, as a message that it does not acknowledge. If it fails, RabbitMQ gives the directory to its successor.
+"""
+
+import asyncio
+import contextlib
+import logging
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+from pamqp import commands
+
+from automation.consumer import messages
+from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked, QueueFull
+from automation.consumer.backlog_ledger import Ledger
+from automation.consumer.backlogs import Backlog, Subscriber, decode_backlogs, encode_backlogs
+from automation.consumer.function_settings import FunctionSettingsCache
+from automation.consumer.outbox import Outbox
+from automation.consumer.replica import Replica
+from automation.dead_letters.model import Message
+
+DIRECTORY_HEADER: Final = "x-consumer-directory"
+"""No sender can set it, because the copies of events lose such headers."""
+_CHECK_SECONDS: Final = 0.25
+_IDLE_CHECK_SECONDS: Final = 2.0
+"""Applies to empty queues, and to the question whether a function was deleted."""
+_RENEWAL_SECONDS: Final = 30.0
+"""A quorum queue keeps its log from the oldest unacknowledged message on, so the directory is replaced."""
+_LINGER_FACTOR: Final = 1.1
+_QUEUES_PER_FULL_BACKLOG: Final = 64
+"""Even an empty queue counts as a part of a full one, which limits the number of queues."""
+
+logger = logging.getLogger(__name__)
+
+
+class Leader:
+    """The leader's work, for the lifetime of one connection. Use it from one event loop only."""
+
+    def __init__(
+        self,
+        connection: AmqpConnection,
+        replica: Replica,
+        outbox: Outbox,
+        settings: FunctionSettingsCache,
+        on_events: Callable[[], None],
+    ) -> None:
+        self._connection = connection
+        self._replica = replica
+        self._outbox = outbox
+        self._settings = settings
+        self._on_events = on_events
+        self._ledgers: dict[str, Ledger] = {}
+        self._directory_tags: list[int] = []
+        self._directory_lock = asyncio.Lock()
+        self._renew_at = self._check_idle_at = 0.0
+        self._bytes_by_tenant = Counter[str]()
+        self._min_queue_bytes = replica.config.backlog_bytes // _QUEUES_PER_FULL_BACKLOG
+        self._is_resigned = False
+        self.tasks = [asyncio.create_task(self._maintain()), asyncio.create_task(self._watch_deletions())]
+
+    @property
+    def is_active(self) -> bool:
+        """Whether this replica is still the leader."""
+        return not (self._is_resigned or self._connection.closed.done())
+
+    def resign(self) -> None:
+        """Hand the directory to the next leader. The tasks end after their current step."""
+        self._is_resigned = True
+        while self._directory_tags:
+            self._connection.reject(self._directory_tags.pop(), requeue=True)
+
+    def read_directory(self, tag: int, message: Message) -> None:
+        """Take over the backlogs in a directory, and keep it until a newer one is stored."""
+        self._directory_tags.append(tag)
+        for backlog in decode_backlogs(message.body):
+            if backlog.subscriber.name not in self._ledgers:
+                self._register(self._open_ledger(backlog))
+
+    async def add(self, subscriber: Subscriber, copy: Message, *, has_record: bool) -> bool:
+        """Add an event to a backlog. Return False if there is no room. Raises OSError."""
+        ledger = self._ledgers.get(subscriber.name) or await self._create(subscriber)
+        if ledger is None or ledger.backlog.is_overflowing:
+            return False
+        ledger.used_at = self._replica.system.time()
+        ledger.backlog.has_record |= has_record
+        if not await self._outbox.enqueue(copy, self._replica.queues.backlog(subscriber.name)):
+            ledger.refuse()
+            return False
+        ledger.add(messages.stored_size(copy), self._replica.system.time())
+        if ledger.backlog.events == 1:
+            self._on_events()
+        return True
+
+    async def _create(self, subscriber: Subscriber) -> Ledger | None:
+        """Return the ledger of a queue that is in the directory, or None if the tenant has no room."""
+        if self._replica.publisher.alarm:
+            raise PublishingBlocked(self._replica.publisher.alarm)
+        async with self._directory_lock:
+            if subscriber.name not in self._ledgers and self._room_bytes(subscriber) >= self._min_queue_bytes:
+                ledger = self._open_ledger(Backlog(subscriber=subscriber))
+                await self._observe(ledger)
+                await self._store_directory(ledger.backlog)
+                self._register(ledger)
+            return self._ledgers.get(subscriber.name)
+
+    def _open_ledger(self, backlog: Backlog) -> Ledger:
+        return Ledger(backlog, self._replica.config.backlog_bytes, self._replica.system.time())
+
+    def _register(self, ledger: Ledger) -> None:
+        self._ledgers.setdefault(ledger.backlog.subscriber.name, ledger)
+        self._apply_changes()
+
+    async def _maintain(self) -> None:
+        while self.is_active:
+            try:
+                await self._check_queues()
+            except PublishingBlocked:
+                pass  # The connection has logged the alarm.
+            except (OSError, QueueFull) as error:
+                logger.warning("failed to check the backlog queues; will retry: %r", error)
+                await asyncio.sleep(_IDLE_CHECK_SECONDS)
+            await asyncio.sleep(_CHECK_SECONDS)
+
+    async def _check_queues(self) -> None:
+        """Measure the backlogs, delete the unused queues, and tell the other replicas."""
+        now = self._replica.system.time()
+        checks_idle = now >= self._check_idle_at
+        if checks_idle:
+            self._check_idle_at = now + _IDLE_CHECK_SECONDS
+        ledgers = [
+            ledger
+            for ledger in self._ledgers.values()
+            if checks_idle or ledger.backlog.events or now - ledger.used_at < _IDLE_CHECK_SECONDS
+        ]
+        for ledger in ledgers:
+            await self._observe(ledger)
+            await self._delete_if_unused(ledger)
+        if not self.is_active:
+            return
+        self._apply_changes()
+        if now >= self._renew_at or len(self._directory_tags) > 1:
+            async with self._directory_lock:
+                await self._store_directory()
+        if ledgers:
+            await self._replica.publisher.publish(self._describe(), self._replica.queues.notices)
+
+    async def _observe(self, ledger: Ledger) -> None:
+        backlog, queues = ledger.backlog, self._replica.queues
+        async with self._replica.connections.borrow() as connection:
+            state = await queues.declare(connection, queues.backlog(backlog.subscriber.name))
+        limit = backlog.size_bytes + self._room_bytes(backlog.subscriber)
+        limit = min(max(limit, self._min_queue_bytes), self._replica.config.backlog_bytes)
+        ledger.observe(state.message_count, limit, self._replica.system.time())
+
+    def _room_bytes(self, subscriber: Subscriber) -> int:
+        """Return how much a tenant may add. Like `FairSemaphore`, it holds no more than stays free."""
+        config = self._replica.config
+        free_bytes = config.backlog_queues * config.backlog_bytes - self._bytes_by_tenant.total()
+        return (free_bytes - self._bytes_by_tenant[subscriber.tenant]) // 2
+
+    def _apply_changes(self) -> None:
+        backlogs = [ledger.backlog for ledger in self._ledgers.values()]
+        self._bytes_by_tenant.clear()
+        for backlog in backlogs:
+            self._bytes_by_tenant[backlog.subscriber.tenant] += max(backlog.size_bytes, self._min_queue_bytes)
+        self._replica.backlogs.replace(backlogs)
+        self._on_events()
+
+    async def _delete_if_unused(self, ledger: Ledger) -> None:
+        """The length omits running events, so a queue stays for longer than a delivery can take."""
+        routes = self._replica.config.routes
+        seconds = _LINGER_FACTOR * max(routes.function_timeout_seconds, routes.service_timeout_seconds)
+
+        def is_unused() -> bool:
+            is_publishing_possible = self.is_active and not self._replica.publisher.alarm
+            return is_publishing_possible and self._replica.system.time() - ledger.used_at > seconds
+
+        if not is_unused():
+            return
+        async with self._directory_lock, self._replica.connections.borrow() as connection:
+            if is_unused():
+                name = ledger.backlog.subscriber.name
+                del self._ledgers[name]
+                self._renew_at = 0.0
+                await connection.call(commands.Queue.Delete(queue=self._replica.queues.backlog(name)))
+
+    async def _store_directory(self, *added: Backlog) -> None:
+        replaced = list(self._directory_tags)
+        if self._ledgers or added:
+            directory = replace(self._describe(*added), routing_key=self._replica.queues.leader)
+            await self._replica.publisher.publish(directory, "", mandatory=True)
+        self._renew_at = self._replica.system.time() + _RENEWAL_SECONDS
+        for tag in replaced:
+            with contextlib.suppress(ValueError):  # `resign` has returned it.
+                self._directory_tags.remove(tag)
+                self._connection.acknowledge(tag)
+
+    def _describe(self, *added: Backlog) -> Message:
+        body = encode_backlogs([*(ledger.backlog for ledger in self._ledgers.values()), *added])
+        headers = {DIRECTORY_HEADER: "true"}
+        return Message(
+            routing_key="", message_id=None, content_type=None, headers=headers, body=body, timestamp=None
+        )
+
+    async def _watch_deletions(self) -> None:
+        while self.is_active:
+            for ledger in list(self._ledgers.values()):
+                try:
+                    await self._purge_if_deleted(ledger.backlog)
+                except OSError as error:
+                    logger.warning("failed to purge the backlog of a deleted function: %r", error)
+            await asyncio.sleep(_IDLE_CHECK_SECONDS)
+
+    async def _purge_if_deleted(self, backlog: Backlog) -> None:
+        name, function = backlog.subscriber
+        if not (function and backlog.events):
+            return
+        url = self._replica.config.routes.function_destination(function).settings_url
+        has_record = (await self._settings.refresh(url)).has_record
+        if has_record is False and backlog.has_record and self.is_active:
+            async with self._replica.connections.borrow() as connection:
+                purged = await connection.call(commands.Queue.Purge(queue=self._replica.queues.backlog(name)))
+            logger.info("discarded %d events of the deleted function %s", purged.message_count, function)
+            self._replica.metrics.count_dropped(purged.message_count)
+            backlog.has_record = False

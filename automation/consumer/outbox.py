@@ -1,0 +1,132 @@
+"""Stores accepted events in other queues, without ever waiting for room.
+
+Each full queue has a successor. A backlog overflows into the dead-letter queue. If that is full too, the
+event is rejected in the events queue, where RabbitMQ keeps it until there is room, and where it takes the
+room of senders. If the events queue is full, the internal queue takes the event, and that has no limit.
+"""
+
+import asyncio
+import itertools
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Any, Final, TypeVar
+
+from automation import large_payloads
+from automation.consumer import messages
+from automation.consumer.amqp_connection import PublishingBlocked, QueueFull, Unroutable
+from automation.consumer.http_client import HttpResponse
+from automation.consumer.replica import Replica
+from automation.consumer.routes import Destination
+from automation.dead_letters.model import (
+    REJECTED,
+    Message,
+    failure_attributes,
+    parse_dead_letter,
+    to_stored_message,
+    with_failure,
+)
+from automation.errors import DependencyUnavailable, InvalidEvent
+
+_UNREADABLE_KEY: Final = "dlq.unreadable"
+_ALARM_POLL_SECONDS: Final = 0.1
+_MAX_PARSER_ATTEMPTS: Final = 3
+"""The event itself may be what ends the parser's process."""
+
+_T = TypeVar("_T")
+
+logger = logging.getLogger(__name__)
+
+
+class Outbox:
+    """Its methods raise OSError while RabbitMQ accepts nothing at all. Use it from one event loop only."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+
+    async def persist(self, operation: Callable[[], Awaitable[_T]]) -> _T:
+        """Repeat an operation until RabbitMQ accepts publications again."""
+        for failures in itertools.count(1):
+            try:
+                return await operation()
+            except OSError as error:
+                await self.pause(error, failures)
+        raise AssertionError
+
+    async def pause(self, error: OSError, failures: int) -> None:
+        """Wait before the next attempt to publish."""
+        if isinstance(error, PublishingBlocked):  # The connection has logged the alarm.
+            await asyncio.sleep(_ALARM_POLL_SECONDS)
+        else:
+            logger.warning("failed to publish an event; will retry: %r", error)
+            await asyncio.sleep(self._replica.config.backoff_seconds(failures))
+
+    async def enqueue(self, message: Message, queue: str, **options: Any) -> bool:
+        """Add a message to one of the consumer's queues. Return False if that queue is full."""
+        try:
+            await self._replica.publisher.publish(
+                replace(message, routing_key=queue), "", mandatory=True, **options
+            )
+        except Unroutable as error:
+            async with self._replica.connections.borrow() as connection:
+                await self._replica.queues.declare(connection, queue)
+            raise ConnectionError(str(error)) from error
+        except QueueFull:
+            return False
+        return True
+
+    async def publish(self, message: Message, exchange: str) -> None:
+        """Publish an event that results from an accepted one. Raises ValueError if AMQP cannot carry it."""
+        try:
+            await self._replica.publisher.publish(message, exchange, mandatory=True)
+        except QueueFull as error:
+            if not await self.enqueue(message, self._replica.queues.internal):
+                # It has no limit, so it has lost its quorum.
+                raise ConnectionError("the internal queue rejected an event") from error
+
+    async def store_dead_letter(
+        self, message: Message, destination: Destination, response: HttpResponse, *, retries: int
+    ) -> bool:
+        """Store the dead letter of a failed delivery. Return False if the dead-letter queue refuses it."""
+        config, now = self._replica.config, self._replica.system.now()
+        headers = [*messages.request_headers(message).items()]
+        try:
+            event = await self.parse(len(message.body), parse_dead_letter, headers, message.body)
+        except InvalidEvent:
+            death_headers = {"x-death-reason": REJECTED, "x-original-routing-key": message.routing_key}
+            kept = {
+                name: value
+                for name, value in message.headers.items()
+                if not name.startswith("x-") and name not in ("CC", "BCC")
+            }
+            stored = replace(
+                message, routing_key=_UNREADABLE_KEY, headers=kept | death_headers, timestamp=now
+            )
+        else:
+            failure = failure_attributes(response.status, destination.public_url, response.body)
+            stored = to_stored_message(
+                with_failure(event, failure), retries=retries, most_replays=config.most_replays, now=now
+            )
+        try:
+            await self._replica.publisher.publish(stored, config.dead_letter_exchange, mandatory=True)
+        except (QueueFull, ValueError):
+            return False
+        return True
+
+    async def hold_for_dead_letter_queue(self, copy: Message) -> None:
+        """Publish a failed event once more, so that it is rejected in the events queue.
+
+        RabbitMQ would keep it in any queue. But a backlog queue is deleted once it seems empty.
+        """
+        queues, headers = self._replica.queues, {**copy.headers, messages.UNSTORED_HEADER: "true"}
+        queue = queues.internal if self._replica.config.is_draining else queues.events
+        await self.publish(replace(copy, routing_key=queue, headers=headers), "")
+
+    async def parse(self, size_bytes: int, function: Callable[..., _T], *args: Any, **kwargs: Any) -> _T:
+        """Run a function on input that may be large. Raises DependencyUnavailable after a few attempts."""
+        for _ in range(_MAX_PARSER_ATTEMPTS - 1):
+            try:
+                return await large_payloads.run(size_bytes, function, *args, **kwargs)
+            except DependencyUnavailable as error:
+                logger.warning("failed to read an event; will retry: %s", error.message)
+        return await large_payloads.run(size_bytes, function, *args, **kwargs)
