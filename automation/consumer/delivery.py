@@ -58,7 +58,7 @@ class Deliveries:
         self.outbox = Outbox(replica)
         self.attempts = Attempts(replica, self._http, self.outbox)
         self.settings = FunctionSettingsCache(self._http, replica.system)
-        self.slots = Slots()
+        self.slots = Slots(replica.system.monotonic)
         self.memory = Memory()
 
     def close(self) -> None:

@@ -1,10 +1,11 @@
 """Decides whether a new event is delivered now, or moves to its subscriber's backlog.
 
-No event waits here for a subscriber or for room in a queue, because all tenants share the prefetch count.
-The exception is an alarm of RabbitMQ. Nothing can move then, so an event waits for its slot where it is.
+All tenants share the prefetch count, so no event waits here for room in a queue, or for a slow subscriber.
+During an alarm of RabbitMQ nothing can move, and an event waits for its slot where it is.
 """
 
 import asyncio
+import contextlib
 import itertools
 from collections import Counter
 from typing import Final
@@ -23,6 +24,12 @@ _DIRECT_SHARE: Final = 0.8
 """The share of a queue's prefetch count that running deliveries may hold.
 
 The rest keeps the queue moving while those hang.
+"""
+_FAST_PER_SECOND: Final = 100
+_FAST_WAIT_SECONDS: Final = 3.0
+"""An event of a full backlog waits this long for a subscriber that is this fast, instead of overflowing.
+
+Moving events is faster than delivering them. After an outage, most would otherwise become dead letters.
 """
 MAX_TRANSIT_BYTES: Final = 16 * 2**20
 """Reading pauses while this much is neither being delivered nor stored in another queue."""
@@ -119,7 +126,7 @@ class Intake:
                 (not target.needs_leader or self.is_leader())
                 and self._direct_counts[received.queue] < _DIRECT_SHARE * self._replica.config.prefetch
                 and deliveries.memory.has_room(target.subscriber, len(message.body))
-                and deliveries.slots.try_acquire(target.subscriber.name, target.limit)
+                and await self._acquire_slot(target, len(message.body))
             ):
                 return target
             try:
@@ -129,6 +136,19 @@ class Intake:
             except OSError as error:
                 await deliveries.outbox.pause(error, failures)
         return None
+
+    async def _acquire_slot(self, target: Target, size_bytes: int) -> bool:
+        slots, name = self._deliveries.slots, target.subscriber.name
+        if slots.try_acquire(name, target.limit):
+            return True
+        backlog = self._replica.backlogs.by_name.get(name)
+        is_full = backlog is not None and backlog.is_full and size_bytes <= large_payloads.SHORT_BYTES
+        if is_full and slots.releases_per_second(name) >= _FAST_PER_SECOND:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_FAST_WAIT_SECONDS):
+                    await slots.acquire(name, target.limit)
+                return True
+        return False
 
     async def _defer(self, received: Received, target: Target) -> bool:
         """Move an event towards its backlog. Return False if that has no room."""

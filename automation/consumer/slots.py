@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter, deque
+from collections.abc import Callable
 
 
 class Slots:
@@ -10,9 +11,21 @@ class Slots:
     The limit is an argument of each call, because it changes with deployments and with the replica count.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, monotonic: Callable[[], float]) -> None:
+        self._monotonic = monotonic
+        self._second, self._released, self._released_before = 0, Counter[str](), Counter[str]()
         self._used: Counter[str] = Counter()
         self._waiters: dict[str, deque[tuple[asyncio.Future[None], int]]] = {}
+
+    def releases_per_second(self, subscriber: str) -> int:
+        """Return how many deliveries ended in this second or in the one before, whichever had more."""
+        self._advance_second()
+        return max(self._released[subscriber], self._released_before[subscriber])
+
+    def _advance_second(self) -> None:
+        if (second := int(self._monotonic())) != self._second:
+            self._released_before = self._released if second == self._second + 1 else Counter()
+            self._second, self._released = second, Counter()
 
     def try_acquire(self, subscriber: str, limit: int) -> bool:
         """Take a slot if one is free and no earlier event waits for it."""
@@ -36,6 +49,8 @@ class Slots:
 
     def release(self, subscriber: str) -> None:
         """Return a slot."""
+        self._advance_second()
+        self._released[subscriber] += 1
         self._used[subscriber] -= 1
         waiters = self._waiters.get(subscriber)
         while waiters and (waiters[0][0].cancelled() or self._used[subscriber] < waiters[0][1]):

@@ -145,7 +145,7 @@ class DeliverySettings(Group):
     `eventingSharedTriggers`, this key creates three more Triggers.
     """
     dead_letter_uri: str = setting(values.url, "")
-    """URL that receives events whose retries are exhausted.
+    """URL that receives events whose retries are exhausted. It needs `eventingDelivery: triggers`.
 
     It cannot be changed after the environment is created.
 
@@ -178,7 +178,12 @@ class DeliverySettings(Group):
         return tuple(name for name in EVENT_TYPES if name != START_EVENT or self.parser_start_reply)
 
     def problems(self, environment: str) -> list[str]:
-        """Reject what needs RabbitMQ in `local`, which has none."""
+        """Reject what the delivery mode cannot do, and what needs RabbitMQ in `local`, which has none."""
+        if self.dead_letter_uri and not self.has_broker:
+            return [
+                f"deadLetterUri is {self.dead_letter_uri!r}, but the consumer stores dead letters only in "
+                f"RabbitMQ; remove deadLetterUri, or set eventingDelivery to {TRIGGERS}"
+            ]
         if self.over_amqp and environment == "local":
             return [
                 f"eventingDelivery is {AMQP!r}, but the local environment has no RabbitMQ; set it to "

@@ -294,7 +294,14 @@ def _check_tls(server, home):
 
 @pytest.fixture
 def vhost(rabbit):
-    """A virtual host of the test's own with all that an environment declares in it."""
+    """A virtual host of the test's own."""
+    with virtual_host(rabbit) as name:
+        yield name
+
+
+@contextlib.contextmanager
+def virtual_host(rabbit):
+    """Create a virtual host with all that an environment declares in it."""
     name = f"test-{uuid.uuid4().hex[:8]}"
     rabbit.call("PUT", f"vhosts/{name}", {})
     rabbit.call("PUT", f"permissions/{name}/guest", {"configure": ".*", "write": ".*", "read": ".*"})
@@ -305,7 +312,11 @@ def vhost(rabbit):
 
 @pytest.fixture
 def variables(rabbit, vhost, tmp_path):
-    """The dead-letter service's environment, as its Deployment sets it."""
+    return dead_letter_variables(rabbit, vhost, tmp_path)
+
+
+def dead_letter_variables(rabbit, vhost, tmp_path):
+    """Return the dead-letter service's environment, as its Deployment sets it."""
     for name, text in (
         ("username", rabbitmq_topology.HANDLER_USER),
         ("password", PASSWORD),

@@ -35,6 +35,7 @@ class Broker:
         self._running = ExitStack()
         self._delivery: dict[str, str] = {}
         self._timeout = ""
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._exchange(_EXCHANGE)
         port = self._running.enter_context(reserve_port())  # The ingress binds all addresses.
         self.url = f"http://127.0.0.1:{port}"
@@ -71,6 +72,11 @@ class Broker:
         }
         overrides = _variables(trigger["spec"]["delivery"]) if "delivery" in trigger["spec"] else {}
         self._run("dispatcher", name, **{**self._delivery, **reader, **overrides})
+
+    def unsubscribe(self, name: str) -> None:
+        """Remove a Trigger's dispatcher and its queue."""
+        self._processes[name].kill()
+        self._rabbit.call("DELETE", f"queues/{self._vhost}/{name}")
 
     def consume_from(self, queue: str) -> None:
         """Forward a queue's events to the Broker, as a RabbitmqSource does. It needs no API server."""
@@ -121,8 +127,9 @@ class Broker:
         }
         out = self._running.enter_context((self._logs / f"{log}.log").open("wb"))
         process = subprocess.Popen([self._programs / program], env=environment, stdout=out, stderr=out)
+        self._processes[log] = process
         self._running.callback(process.wait)
-        self._running.callback(process.terminate)
+        self._running.callback(process.kill)  # After SIGTERM, a dispatcher takes two seconds.
 
 
 def _variables(delivery: dict[str, Any]) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import contextlib
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -50,7 +51,7 @@ class Delivery:
         return None
 
     async def _attempt(self, message: Message, url: str, policy: Policy) -> tuple[Response, Message | None]:
-        """Send the message, with retries. Return the last response and, after a success, the reply."""
+        """Send the message, with retries. Return the last response and its reply."""
         attempt = 0
         while True:
             response, reply = _parse_reply(await self._sender.send(url, message, policy.timeout))
@@ -82,8 +83,17 @@ class Delivery:
 
 
 def _parse_reply(response: Response) -> tuple[Response, Message | None]:
-    """Return the response and its event. A success with an invalid event becomes a 502."""
+    """Return the response and its event. A success with an invalid event becomes a 502.
+
+    As in eventing-rabbitmq, the event of a permanent failure is a reply too, such as `response.error`.
+    """
+    if response.is_retryable:
+        return response, None
     if not response.is_success:
+        with contextlib.suppress(InvalidEventError):
+            return response, decode(response.headers, response.body)[0] if is_event(
+                response.headers
+            ) else None
         return response, None
     if is_event(response.headers):
         try:

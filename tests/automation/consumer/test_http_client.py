@@ -111,7 +111,7 @@ async def test_rejects_invalid_header_name(nobody):
 
 
 async def test_large_responses_of_one_tenant_are_read_in_turns():
-    size = 4 * http_client.LARGE_RESPONSE_BYTES
+    size = http_client.MAX_BODY_BYTES * 3 // 5
     head, client, may_finish = (
         f"HTTP/1.1 200 OK\r\ncontent-length: {size}\r\n\r\n",
         HttpClient(),
@@ -132,12 +132,12 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
         def post(path, tenant):
             return asyncio.create_task(client.request("POST", url + path, {}, b"", 20, tenant))
 
-        slow = [post("/slow", "acme") for _ in range(http_client.MAX_LARGE_RESPONSES)]
-        await eventually_async(lambda: client._find_slots("acme").locked())
+        slow = post("/slow", "acme")
+        await eventually_async(lambda: client._memory.slots_in_use("acme"))
         waiting = post("/", "acme")
         for _ in range(3):
             assert len((await post("/", "globex")).body) == size
         assert not waiting.done()
         may_finish.set()
-        assert {len(response.body) for response in await asyncio.gather(*slow, waiting)} == {size}
+        assert {len(response.body) for response in await asyncio.gather(slow, waiting)} == {size}
     client.close()

@@ -32,6 +32,7 @@ colour=red -> unknown key colour; see docs/reference/stack-keys.md
 deadLetterReplaySeconds=3601 -> expected a number of seconds from 0 \(never\) to 3600
 deadLetterReplaySeconds=soon -> expected a number of seconds from 0
 deadLetterUri=ftp://x -> deadLetterUri is 'ftp://x'
+deadLetterUri=http://x + eventingDelivery=amqp -> deadLetterUri is 'http://x', but the consumer stores
 driftHeal=Job -> expected one or more of all, ServiceAccount, ConfigMap
 engine=terraform -> engine is 'terraform': expected one of embedded, automation-api
 environment=staging -> environment is 'staging': expected one of

@@ -1,0 +1,133 @@
+"""A local platform whose events go through the emulator, the consumer, or eventing-rabbitmq's programs."""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import httpx
+import pytest
+
+from components.manifests import consumer, rabbitmq_topology
+from components.manifests.dead_letters import rejected_events_trigger
+from components.settings.delivery import DeliverySettings
+from kn_common.ports import reserve_port
+from local.api_tokens import tokens_file
+from local.client import SERVICES, TRIGGERS, Client
+from local.emulator.addresses import NAMESPACE
+from local.processes import Session
+from tests.rabbitmq.conftest import ARGS, Operator, dead_letter_variables, virtual_host
+from tests.rabbitmq.knative import PROGRAMS, Broker
+from tests.rabbitmq.sinks import Sink, list_dead_letters
+from tests.waiting import eventually
+
+
+@dataclass
+class Platform:
+    """What the contract's tests need of a delivery mode."""
+
+    api: httpx.Client
+    broker_url: str
+    list_dead_letters: Callable[[], list]
+    reconcile: Callable[[], None] = lambda: None
+    """Does the work of eventing-rabbitmq's controllers, which do not run."""
+
+
+@contextlib.contextmanager
+def _run_session(folder, **variables):
+    """Yield a session, the client of its control plane, and a function that lists Kubernetes objects."""
+    session = Session(
+        data=folder / "data",
+        cache=folder / "cache",
+        service_environment=variables,
+        dead_letter_api=not variables,
+    )
+
+    async def list_objects(path):
+        async with Client(session.addresses, session.token) as client:
+            return (await client.api("GET", path))["items"]
+
+    with asyncio.Runner() as runner:
+        try:
+            runner.run(session.start())
+            headers = {"authorization": f"Bearer {tokens_file(session.addresses).read_text().strip()}"}
+            with httpx.Client(
+                base_url=session.addresses.service, headers=headers, trust_env=False, timeout=60
+            ) as api:
+                yield session, api, lambda path: runner.run(list_objects(path))
+        finally:
+            runner.run(session.stop())
+
+
+@contextlib.contextmanager
+def emulator(folder, request):
+    with _run_session(folder) as (session, api, _):
+        yield Platform(
+            api, session.addresses.broker, lambda: api.get("/api/dlq/letters").json().get("letters", [])
+        )
+
+
+@contextlib.contextmanager
+def amqp(folder, request):
+    rabbit = request.getfixturevalue("rabbit")
+    with contextlib.ExitStack() as running:
+        vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
+        Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
+        variables, url = dead_letter_variables(rabbit, vhost, folder), f"http://127.0.0.1:{port}"
+        sink = running.enter_context(contextlib.closing(Sink(variables)))
+        session, api, _ = running.enter_context(_run_session(folder, BROKER_URL=url))
+        (folder / "consumer").write_text(rabbitmq_topology.CONSUMER_USER)
+        variables |= {
+            "PORT": str(port),
+            "RABBITMQ_USERNAME_FILE": str(folder / "consumer"),
+            "EVENTS_QUEUE": ARGS.events_queue,
+            "PREFETCH": str(consumer.PREFETCH),
+            "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
+            "SUBSCRIBER_TYPES": ",".join(DeliverySettings().event_types),
+            "SUBSCRIBER_URL": f"{session.addresses.service}/",
+            "NAMESPACE": NAMESPACE,
+            "FUNCTION_URL": session.addresses.gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),
+        }
+        replica = running.enter_context(contextlib.closing(Sink(variables, "service.consumer")))
+        eventually(lambda: replica.client.get("/ready").status_code == 200)
+        yield Platform(api, url, lambda: list_dead_letters(sink)["letters"])
+
+
+@contextlib.contextmanager
+def triggers(folder, request):
+    if not os.environ.get(PROGRAMS):
+        pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
+    rabbit = request.getfixturevalue("rabbit")
+    with contextlib.ExitStack() as running:
+        vhost = running.enter_context(virtual_host(rabbit))
+        sink = running.enter_context(contextlib.closing(Sink(dead_letter_variables(rabbit, vhost, folder))))
+        broker = running.enter_context(
+            contextlib.closing(Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), folder))
+        )
+        eventually(broker.is_listening)
+        session, api, list_objects = running.enter_context(
+            _run_session(folder, BROKER_URL=broker.url, FUNCTION_REPORT_REFUSED="true")
+        )
+        (declared,) = list_objects(TRIGGERS.replace("triggers", "brokers"))
+        broker.deliver(declared["spec"]["delivery"], str(sink.client.base_url))
+        broker.subscribe(rejected_events_trigger("b", "n"), str(sink.client.base_url))
+        subscribed = set()
+
+        def reconcile():
+            urls = {each["metadata"]["name"]: each["status"].get("url") for each in list_objects(SERVICES)}
+            current = {each["metadata"]["name"]: each for each in list_objects(TRIGGERS)}
+            for name in subscribed - current.keys():
+                broker.unsubscribe(name)
+            for name in current.keys() - subscribed:
+                subscriber = current[name]["spec"]["subscriber"]
+                url = subscriber.get("uri") or urls[subscriber["ref"]["name"]]
+                broker.subscribe(
+                    current[name], url, proxy="" if "uri" in subscriber else session.addresses.gateway
+                )
+            subscribed.clear()
+            subscribed.update(current)
+
+        reconcile()
+        yield Platform(api, broker.url, lambda: list_dead_letters(sink)["letters"], reconcile)
