@@ -11,11 +11,9 @@ from typing import Final
 from httptools import HttpParserError
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 
+from automation.events.size_limits import MAX_ATTRIBUTES_BYTES, MAX_HEADER_BYTES, MAX_HEADERS
 from service.request_body import LINGER_IDLE_SECONDS
 
-MAX_HEAD_BYTES: Final = 64 * 1024
-"""Maximum size of the request line and headers, and of the trailers."""
-MAX_HEADERS: Final = 256
 HEAD_SECONDS: Final = 10.0
 """Timeout for the headers from their first byte, and for a TLS handshake."""
 
@@ -26,6 +24,8 @@ MAX_CONNECTIONS: Final = 1000
 class Connection(HttpToolsProtocol):
     """A client's connection."""
 
+    max_head_bytes = MAX_ATTRIBUTES_BYTES
+    """Maximum size of the request line and headers, and of the trailers."""
     _since = 0.0
     """When the connection was opened, or when its latest request started."""
     _in_head = False
@@ -61,7 +61,7 @@ class Connection(HttpToolsProtocol):
             return
         self._unread += len(data)
         super().data_received(data)
-        if self._unread > MAX_HEAD_BYTES or len(self.headers or ()) > MAX_HEADERS:
+        if self._unread > self.max_head_bytes or len(self.headers or ()) > MAX_HEADERS:
             self._reject_headers()
         elif self._is_idle:
             now, wait = self.loop.time(), self.timeout_keep_alive
@@ -75,7 +75,7 @@ class Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         """Start the request, unless its headers arrived in one read and exceed the limits."""
         size = len(self.url) + sum(len(name) + len(value) + 4 for name, value in self.headers)
-        if size > MAX_HEAD_BYTES or len(self.headers) > MAX_HEADERS:
+        if size > self.max_head_bytes or len(self.headers) > MAX_HEADERS:
             self._reject_headers()
             raise HttpParserError
         self._in_head, self._unread = False, 0
@@ -113,7 +113,8 @@ class Connection(HttpToolsProtocol):
     def _reject_headers(self) -> None:
         self._reject(
             HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE,
-            f"The request headers are too large; allowed: {MAX_HEAD_BYTES} bytes and {MAX_HEADERS} headers.",
+            f"The request headers are too large; allowed: {self.max_head_bytes} bytes and {MAX_HEADERS} "
+            "headers.",
         )
 
     def _reject(self, status: int, text: str) -> None:
@@ -146,3 +147,9 @@ class Connection(HttpToolsProtocol):
             len(same_port) - MAX_CONNECTIONS, idle, key=lambda connection: connection._since
         ):
             connection.transport.abort()
+
+
+class BrokerConnection(Connection):
+    """A connection to a port that the Broker delivers to. Its headers have room for any accepted event."""
+
+    max_head_bytes = MAX_HEADER_BYTES

@@ -15,13 +15,13 @@ from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient
 from automation.dead_letters.model import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.requesters import act_as, requester
 from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
 from service.dependencies import ServiceDependencies
-from service.event_endpoints import MAX_BYTES
 from service.rejected_events import RejectedEvents
 from service.request_body import SMALL_BODY_BYTES, ByteBudget
 from service.rest.parameters import function_from_path
@@ -67,7 +67,7 @@ class DeliveryEndpoint:
         budget = self._budgets.setdefault(function.owner, ByteBudget(TENANT_BYTES))
         length = request.headers.get("content-length", "")
         async with budget.reserve(int(length[:12]) if length.isdecimal() else SMALL_BODY_BYTES):
-            body = await self._service.read(request, limit_bytes=MAX_BYTES)
+            body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
             seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
             response = await check_response(

@@ -26,9 +26,10 @@ from automation.calls.start_events import TraceContext
 from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of
-from automation.events.http_binding import HOLDS_EVENTS, media_type
+from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.types import NEWER
 from automation.requesters import act_as, requester
 from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
@@ -41,15 +42,14 @@ from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, MethodNotAllowed
 from service.logs import fields
 from service.rejected_events import RejectedEvents
-from service.request_body import linger
+from service.request_body import linger, too_large_error
 from service.rest.parameters import function_from_path
-from service.route_policy import Port
+from service.route_policy import BROKER_ONLY, Port
 from service.routing import Endpoint, Ports
+from service.sent_events import OBSERVED_TYPES, read_type
 
 _RESPONSE_TYPE_PREFIX: Final = f"{NEWER}response."
 """Prefix of the types of function responses, which are only counted."""
-MAX_BYTES: Final = 10 * 2**20
-"""Maximum event size. It equals the limit of functions, so a larger event could not be delivered."""
 
 HOLDS_EVENTS_HEADER: Final = f"ce-{HOLDS_EVENTS}".encode()
 _NO_SUBSCRIBERS_HEADERS: Final = ((b"content-length", b"0"), (NO_SUBSCRIBERS_HEADER.encode(), b"true"))
@@ -120,7 +120,7 @@ class EventEndpoints:
         ]
 
     async def _receive_event(self, request: Request) -> Response:
-        body = await self._service.read(request)
+        body = await self._read_event(request)
         if len(body) > large_payloads.SHORT_BYTES:
             # Compute the signature's digest in a thread, so that it does not block other requests.
             await asyncio.to_thread(self._authenticator.admit, request, body)
@@ -135,6 +135,20 @@ class EventEndpoints:
             response.status,
             headers={**response.headers, **self._service.health.connection_headers},
         )
+
+    async def _read_event(self, request: Request) -> bytes:
+        """Read a body within the event API's limit, or the Broker's copy of a function's event."""
+        headers, limit_bytes = request.headers, self._service.settings.max_body_bytes
+        has_type_in_body = is_structured(headers.get("content-type"))
+        may_be_copy = has_type_in_body or headers.get("ce-type") in OBSERVED_TYPES
+        if request.scope["route_policy"].requirement != BROKER_ONLY or not may_be_copy:
+            return await self._service.read(request)
+        body = await self._service.read(request, limit_bytes=max(limit_bytes, MAX_MESSAGE_BYTES))
+        if has_type_in_body and len(body) > limit_bytes:
+            large_payloads.admit(len(body))
+            if await large_payloads.run(len(body), read_type, body) not in OBSERVED_TYPES:
+                raise too_large_error(limit_bytes)
+        return body
 
     async def _handshake(self, request: Request) -> Response:
         """Accept the webhook handshake of known origins (`cloudevents/http-webhook.md`, 4).
@@ -204,7 +218,7 @@ class EventEndpoints:
         return Response(status_code=202)
 
     async def _read_message(self, request: Request) -> tuple[bytes, DeadLetter]:
-        body = await self._service.read(request, limit_bytes=MAX_BYTES)
+        body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
         self._authenticator.admit(request, body, INVOKE_PERMISSION)
         # In binary mode only the headers are parsed, so the body size does not matter.
         length = len(body) if "ce-type" not in request.headers else 0

@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from automation.events.size_limits import MAX_API_BYTES
 from components.event_paths import EVENT_PATHS
 from components.settings.identity import IdentitySettings as IdentityOptions
 from components.settings.identity import rights_of, tenant_problem
 from components.settings.service import ServiceSettings
 from service.event_signatures import UNSIGNED, SignatureSettings
 from service.rate_limits import DEFAULT_RATES, UNLIMITED, Rate
-from service.request_body import DEFAULT_MAX_BODY_BYTES
 from service.variables import HOST, PATH, Variables
 
 
@@ -119,9 +119,7 @@ class ProgramSettings:
     http: HttpSettings
 
 
-def read_http(
-    variables: Variables, environment: str, max_body_bytes: int = DEFAULT_MAX_BODY_BYTES
-) -> HttpSettings:
+def read_http(variables: Variables, environment: str, max_body_bytes: int = MAX_API_BYTES) -> HttpSettings:
     """Read the settings of an HTTP server. Errors are collected in `variables`."""
     tokens, local = variables.path("API_TOKENS_FILE"), environment == "local"
     return HttpSettings(

@@ -9,13 +9,13 @@ from starlette.responses import Response
 
 from automation import large_payloads
 from automation.calls.function_events import check_event, parsing_cost
+from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.requesters import act_as
 from automation.runs.pods import Peer
 from components.event_paths import PUBLISH_PATH
 from service.client_address import client_address, mesh_service_account
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied
-from service.event_endpoints import MAX_BYTES
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 
@@ -41,7 +41,7 @@ class PublishEndpoint:
                 "its own name; other clients send events to the event API"
             )
         act_as(function.owner)
-        headers, body = dict(request.headers), await self._service.read(request, limit_bytes=MAX_BYTES)
+        headers, body = dict(request.headers), await self._service.read(request, limit_bytes=MAX_EVENT_BYTES)
         cost = parsing_cost(headers, body)
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)

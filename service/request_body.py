@@ -16,9 +16,6 @@ from automation.threads import FairSemaphore
 from service.errors import BodyTimeout, PayloadTooLarge, UnknownEncoding
 from service.strict_json import InvalidJson, loads
 
-DEFAULT_MAX_BODY_BYTES: Final = 2 * 1024 * 1024 + 64 * 1024
-"""Default of MAX_BODY_BYTES: 2 MiB of data, and 64 KiB for an event's attributes."""
-
 ReadBody = Callable[..., Awaitable[bytes]]
 """Reads a request's body with the default size limit, or with `limit_bytes`."""
 
@@ -63,7 +60,7 @@ async def read_body(
         )
     content_length = request.headers.get("content-length", "")
     if content_length.isdecimal() and (len(content_length) > 18 or int(content_length) > limit_bytes):
-        raise _too_large(limit_bytes)
+        raise too_large_error(limit_bytes)
     try:
         async with asyncio.timeout(timeout_seconds):
             body = await _read_limited(request, limit_bytes, arriving)
@@ -82,7 +79,7 @@ def _decompress(body: bytes, limit_bytes: int) -> bytes:
     except zlib.error:
         raise InvalidEvent("content-encoding is gzip, but the body is not valid gzip") from None
     if len(data) > limit_bytes:
-        raise _too_large(limit_bytes)
+        raise too_large_error(limit_bytes)
     if not decompressor.eof:
         raise InvalidEvent("content-encoding is gzip, but the body is truncated")
     return data
@@ -101,7 +98,7 @@ async def _read_limited(request: Request, limit_bytes: int, memory: FairSemaphor
                 raise Saturated("too many large request bodies are being received; retry later")
             body += chunk
             if len(body) > limit_bytes:
-                raise _too_large(limit_bytes)
+                raise too_large_error(limit_bytes)
         return bytes(body)
     finally:
         if memory:
@@ -129,7 +126,8 @@ async def linger(receive: Receive) -> bool:
     return False
 
 
-def _too_large(limit_bytes: int) -> PayloadTooLarge:
+def too_large_error(limit_bytes: int) -> PayloadTooLarge:
+    """Return the error for a body above a limit."""
     return PayloadTooLarge(
         f"the body exceeds the limit of {limit_bytes} bytes; upload large data to a bucket and send its "
         "location"

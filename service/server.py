@@ -23,7 +23,7 @@ from uvicorn.config import STARTUP_FAILURE
 from automation.requesters import requester
 from automation.threads import FairExecutor
 from service import VERSION, logs
-from service.connections import HEAD_SECONDS, Connection
+from service.connections import HEAD_SECONDS, BrokerConnection, Connection
 from service.health import Health
 from service.http_settings import HttpSettings, ProgramSettings, TlsSettings
 from service.logs import fields
@@ -167,11 +167,12 @@ class Server(uvicorn.Server):
                 await self._create_server(context, sock=duplicate)
 
     async def _create_server(self, context: ssl.SSLContext | None, **address: Any) -> None:
-        config = self.config
+        config, settings = self.config, self._settings
+        port = address["sock"].getsockname()[1] if "sock" in address else address["port"]
+        is_for_clients = context or port in (settings.durable_port, settings.api_port)
+        protocol = Connection if is_for_clients else BrokerConnection
         server = await asyncio.get_running_loop().create_server(
-            lambda: config.http_protocol_class(  # type: ignore[call-arg]
-                config=config, server_state=self.server_state, app_state=self.lifespan.state
-            ),
+            lambda: protocol(config=config, server_state=self.server_state, app_state=self.lifespan.state),
             ssl=context,
             ssl_handshake_timeout=HEAD_SECONDS if context else None,
             backlog=config.backlog,
@@ -216,7 +217,7 @@ def _config(app: Starlette, settings: HttpSettings) -> uvicorn.Config:
         host=settings.host,
         port=settings.port,
         loop="uvloop",
-        http=Connection,
+        http=BrokerConnection,
         ws="none",
         lifespan="on",
         log_config=None,

@@ -17,7 +17,7 @@ import contextlib
 import difflib
 import json
 import logging
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -27,7 +27,7 @@ from automation.calls.delayed_events import DelayedEvents
 from automation.calls.event_sources import EventSenders
 from automation.calls.function_events import CheckedEvent
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
-from automation.calls.start_events import TraceContext, event_content, start_event_body
+from automation.calls.start_events import TraceContext, start_events
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
 from automation.dead_letters.model import (
     DeadLetter,
@@ -38,7 +38,7 @@ from automation.dead_letters.model import (
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_rules
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
-from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED, media_type
+from automation.events.http_binding import HOLDS_EVENTS, media_type
 from automation.events.model import (
     CustomEvent,
     EventMeta,
@@ -50,6 +50,7 @@ from automation.events.model import (
     derive_event_id,
     encode,
     to_json_text,
+    to_unescaped_json_text,
 )
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.tenant_checks import translate_violations
@@ -252,8 +253,11 @@ class CustomEventRouter:
         trace = TraceContext(
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
-        attributes = {**event.attributes, **trace.attributes(), "data": event.payload}
-        await self._deliveries.run(lambda: self._publish(structured(attributes)), requester())
+        attributes = {**event.attributes, **trace.attributes()}
+        with translate_violations():
+            event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
+        message = structured({**attributes, "data": event.payload})
+        await self._deliveries.run(lambda: self._publish(message), requester())
 
     async def publish_checked(self, event: CheckedEvent) -> None:
         """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
@@ -306,7 +310,7 @@ class CustomEventRouter:
     def _dead_letter(self, message: Message, reason: str) -> None:
         assert self._dead_letters is not None
         error_attributes = failure_attributes(_UNREACHABLE_STATUS, "", encode({"error": reason}))
-        headers = {"content-type": message.content_type}
+        headers = {"content-type": message.content_type, **message.headers}
         self._dead_letters.store(*add_failure_attributes(headers, message.body, error_attributes))
 
     def _send(self, messages: Iterable[Message]) -> None:
@@ -325,17 +329,6 @@ def unsubscribed_type_error(event_type: str, subscribed_types: Iterable[str] = (
     summary = f"type: no function subscribes to {format_value(event_type)}"
     remedy = "; the event was not published; to subscribe, add the type to spec.on in function.yaml"
     return InvalidEvent(summary + suggestion + remedy, public=None if platform_types else summary + remedy)
-
-
-def start_events(
-    event: DeadLetter, functions: Iterable[FunctionId], trace: TraceContext
-) -> Iterator[Message]:
-    """Yield the start events for an event's subscribers. Raises InvalidEvent."""
-    content = event_content(event) if functions else {}
-    for function in functions:
-        yield Message(
-            body=start_event_body(function, event.attributes, content, trace), content_type=STRUCTURED
-        )
 
 
 def contains_events(response: ResponseEvent) -> bool:
@@ -384,6 +377,8 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
     completed = {"specversion": "1.0", **defaults, **explicit, **inherited, **trace.attributes()}
     event_rules.check_deliverable(event_rules.check_attributes(completed.items()))
+    if "data" in explicit:
+        completed["data"] = to_unescaped_json_text(explicit["data"])
     return structured(completed)
 
 

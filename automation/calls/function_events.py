@@ -15,6 +15,7 @@ from automation.events.event_rules import is_nested
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, header_attributes
 from automation.events.http_binding import PREFIX, TRACE, is_structured
 from automation.events.model import FunctionId
+from automation.events.size_limits import MAX_ATTRIBUTES_BYTES, MAX_START_ATTRIBUTES_BYTES
 from automation.events.tenant_checks import (
     INVOCATION_TYPE,
     check_tenant_event,
@@ -23,6 +24,7 @@ from automation.events.tenant_checks import (
 )
 
 _CONTENT_TYPE: Final = "content-type"
+_DATA_TYPE: Final = "datacontenttype"
 
 
 class CheckedEvent(NamedTuple):
@@ -64,7 +66,6 @@ def check_event(
         kept |= {name: value for name, value in headers.items() if name.startswith(PREFIX)}
         if is_response:  # The platform stores the rejected event itself, not the function's copy of it.
             kept.pop(PREFIX + REJECTION_ATTRIBUTE, None)
-        event_rules.check_size(sum(map(len, (*kept, *kept.values()))))
         attributes = check_tenant_event(header_attributes(kept).items(), invocations)
         kept[PREFIX + TENANT_ATTRIBUTE] = tenant
     if attributes.get(TENANT_ATTRIBUTE, tenant) != tenant:
@@ -72,6 +73,9 @@ def check_event(
             f"{TENANT_ATTRIBUTE}: {format_value(attributes[TENANT_ATTRIBUTE])} is not the tenant of "
             f"{function}; remove the attribute"
         )
+    # A response repeats the ID of its event, which may be as large as all attributes together.
+    max_bytes = MAX_START_ATTRIBUTES_BYTES if is_response else MAX_ATTRIBUTES_BYTES
+    event_rules.check_size({_DATA_TYPE: content_type, **attributes, TENANT_ATTRIBUTE: tenant}, max_bytes)
     if (
         attributes["type"] == INVOCATION_TYPE
         and (target := read_invoked_function(attributes, body)) != function

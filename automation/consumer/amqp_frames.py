@@ -14,6 +14,7 @@ from typing import Any, Final
 from pamqp import commands, decode, encode
 
 from automation.dead_letters.model import Message
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 METHOD: Final = 1
 HEADER: Final = 2
@@ -26,8 +27,6 @@ FRAME_START: Final = struct.Struct(">BHI")
 FRAME_OVERHEAD: Final = FRAME_START.size + 1
 MAX_FRAME_BYTES: Final = 128 * 1024
 MAX_SHORT_STRING_BYTES: Final = 255
-MAX_MESSAGE_BYTES: Final = 16 * 2**20
-"""RabbitMQ closes a channel that publishes a larger body."""
 
 DELIVER: Final = struct.pack(">I", commands.Basic.Deliver.index)
 ACK: Final = struct.pack(">I", commands.Basic.Ack.index)

@@ -15,10 +15,11 @@ from urllib.parse import urlsplit
 
 import httptools
 
+from automation.events.size_limits import MAX_HEADER_BYTES, MAX_MESSAGE_BYTES
 from automation.threads import FairSemaphore
 
-MAX_HEAD_BYTES: Final = 64 * 1024
-MAX_BODY_BYTES: Final = 16 * 1024 * 1024 - 1
+MAX_HEAD_BYTES: Final = MAX_HEADER_BYTES
+MAX_BODY_BYTES: Final = MAX_MESSAGE_BYTES
 """Limits of a response. RabbitMQ does not accept a larger message."""
 LARGE_RESPONSE_BYTES: Final = 256 * 1024
 """A larger response is read only while there is memory for all of it. A tenant gets that of the largest."""

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 import urllib3
 
 from automation.dead_letters.model import (
+    REJECTED,
     REJECTION_ATTRIBUTE,
     DeadLetter,
     DeadLetterQueue,
@@ -35,6 +36,8 @@ from automation.dead_letters.model import (
 )
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED, TRACE, is_structured
+from automation.events.json_members import read_members
+from automation.events.model import JsonText, encode, to_json_text
 from kn_common.state_storage.system import REAL, System
 
 # The local platform's dead-letter store, which keeps one file per dead letter in a folder.
@@ -72,7 +75,7 @@ class FolderDeadLetterStore:
         name = f"{now:%Y%m%dT%H%M%S.%f}-{self._system.uuid().hex[:8]}.json"
         staging = self._settings.folder / f".{name}"
         try:
-            staging.write_text(json.dumps(document))
+            staging.write_bytes(encode(document))
             staging.replace(self._settings.folder / name)
         except OSError as error:
             raise DeadLetterStoreUnavailable("cannot write to the dead-letter directory") from error
@@ -159,29 +162,36 @@ def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[
     messages = {}
     try:
         for path in sorted(settings.folder.glob("[!.]*.json")):
-            message = _document_to_message(json.loads(path.read_bytes()))
+            message = _parse_file(path.read_bytes())
             is_poison = replay_count(structured_attributes(message.body)) >= settings.most_replays
             if is_poison == (place is DeadLetterQueue.POISON):
                 messages[path] = message
-    except (OSError, ValueError) as error:
+    except OSError as error:
         raise DeadLetterStoreUnavailable("cannot read the dead-letter directory") from error
     return messages
 
 
-def _document_to_message(document: dict[str, Any]) -> Message:
-    dead_letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
-    received_at = datetime.datetime.fromisoformat(document["received"])
+def _parse_file(content: bytes) -> Message:
+    """Return a file's dead letter. An unreadable one has no attributes, but can be shown and purged."""
+    try:
+        members = read_members(content)
+        dead_letter = parse_dead_letter([("content-type", STRUCTURED)], members["event"])
+        received_at = datetime.datetime.fromisoformat(json.loads(members["received"]))
+    except (InvalidEvent, ValueError, KeyError, TypeError, RecursionError):
+        headers = {"x-death-reason": REJECTED}
+        return Message(
+            routing_key="", message_id=None, content_type=None, headers=headers, body=content, timestamp=None
+        )
     return to_stored_message(dead_letter, retries=_RETRIES, most_replays=1, now=received_at)
 
 
-def _event(message: Message) -> dict[str, Any]:
+def _event(message: Message) -> JsonText:
     if is_structured(message.content_type):
-        event: dict[str, Any] = json.loads(message.body)
-        return event
+        return encode(read_members(message.body))
     attributes = message.beside
     if message.content_type:
         attributes["datacontenttype"] = message.content_type
-    return {**attributes, "data_base64": base64.b64encode(message.body).decode()}
+    return to_json_text({**attributes, "data_base64": base64.b64encode(message.body).decode()})
 
 
 # Extracts permanently rejected events from the function responses that contain them.

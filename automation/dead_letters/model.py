@@ -11,9 +11,10 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
-from automation.events.event_rules import MAX_ATTRIBUTES_BYTES
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
+from automation.events.json_members import replace_members
+from automation.events.size_limits import MAX_MESSAGE_BYTES, MAX_STORED_ATTRIBUTES_BYTES
 
 # The reason of a dead letter, and its more specific cause, from the receiver's last response.
 #
@@ -237,8 +238,10 @@ def parse_dead_letter(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLe
         if not attributes.get(name)
     ]
     size = sum(len(name) + len(value.encode()) for name, value in attributes.items())
-    if size > MAX_ATTRIBUTES_BYTES:
-        problems.append(f"attributes: {size} bytes in total exceeds the limit of {MAX_ATTRIBUTES_BYTES}")
+    if size > MAX_STORED_ATTRIBUTES_BYTES:
+        problems.append(
+            f"attributes: {size} bytes in total exceeds the limit of {MAX_STORED_ATTRIBUTES_BYTES}"
+        )
     if problems:
         raise InvalidEvent("invalid dead letter", details=tuple(problems))
     if "traceparent" not in attributes:
@@ -293,7 +296,12 @@ def _routing_key(dead_letter: DeadLetter, queue_prefix: str) -> str:
     event_type = dead_letter.attributes["type"]
     for prefix in _PREFIXES:
         event_type = event_type.removeprefix(prefix)
-    return f"{queue_prefix}.{event_type}".encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
+    return shorten_routing_key(f"{queue_prefix}.{event_type}")
+
+
+def shorten_routing_key(key: str) -> str:
+    """Return as much of a routing key as AMQP can carry."""
+    return key.encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
 
 
 def structured_attributes(body: bytes) -> dict[str, str]:
@@ -335,8 +343,11 @@ def with_failure(letter: DeadLetter, failure: Mapping[str, str]) -> DeadLetter:
     attributes = {**letter.attributes, **failure}
     if not letter.structured:
         return replace(letter, attributes=attributes)
-    body = json.dumps({**json.loads(letter.body), **failure}).encode()
-    return replace(letter, attributes=attributes, body=body)
+    body = replace_members(letter.body, failure)
+    # Only an AMQP publisher can send an event that leaves no room. RabbitMQ would refuse its dead letter.
+    return replace(
+        letter, attributes=attributes, body=body if len(body) <= MAX_MESSAGE_BYTES else letter.body
+    )
 
 
 def add_failure_attributes(

@@ -3,6 +3,7 @@
 import asyncio
 import datetime
 import ssl
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -13,10 +14,11 @@ from urllib.parse import quote, urlsplit
 
 import aio_pika
 import aiormq.abc
-from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMessage
+from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError, PublishError
 from aiormq.exceptions import ChannelLockedResource
 
+from automation.dead_letters import amqp_decoding
 from automation.dead_letters.model import (
     DeadLetterQueue,
     DeadLetterQueueFull,
@@ -30,6 +32,7 @@ from automation.dead_letters.model import (
     Visit,
     last_death,
 )
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from kn_common.tls import create_client_context
 
 # Connections to RabbitMQ over AMQP, for adapters.
@@ -217,6 +220,8 @@ IDLE_TIMEOUT_SECONDS: Final = 2.0
 _MAX_PREFETCH: Final = 65_535
 """Prefetch count. This is AMQP's maximum, and exceeds the queue's capacity."""
 _RETRY_SECONDS: Final = 0.2
+_MAX_PROPERTIES_BYTES: Final = 128 * 1024 - 20
+"""The properties must fit in one frame, after the frame's and the header's own fields."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -305,11 +310,24 @@ def to_pika_message(message: Message) -> aio_pika.Message:
     )
 
 
+def _require_publishable(message: Message) -> None:
+    """Raise ReplayRejected for a message that would close the connection, and so end all other replays."""
+    try:
+        properties = to_pika_message(message).properties.marshal()
+    except (TypeError, ValueError, ArithmeticError, RecursionError, struct.error) as error:
+        raise ReplayRejected(
+            f"its properties cannot be encoded ({error}); inspect it, then purge it"
+        ) from None
+    if len(message.body) > MAX_MESSAGE_BYTES or len(properties) > _MAX_PROPERTIES_BYTES:
+        raise ReplayRejected("it is too large for RabbitMQ; inspect it, then purge it")
+
+
 class RabbitmqSessions:
     """See QueueSessions."""
 
     def __init__(self, settings: RabbitmqSettings) -> None:
         self._settings = settings
+        amqp_decoding.install()
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
@@ -363,9 +381,10 @@ class RabbitmqSession:
         await self._consume_channel.set_qos(prefetch_count=_MAX_PREFETCH)
         queue = await self._consume_channel.get_queue(self._queue, ensure=True)
         queue_scan = _QueueScan(visitor, queue.declaration_result.message_count or 0)
-        tag = await queue.consume(queue_scan.on_message)
+        channel = await self._channel()  # aio-pika's own messages reject properties that RabbitMQ allows.
+        consumer = await channel.basic_consume(self._queue, queue_scan.on_message)
         await queue_scan.wait()
-        await queue.cancel(tag)
+        await channel.basic_cancel(consumer.consumer_tag or "")
         self._unacknowledged = queue_scan.delivery_tags
         return queue_scan.selected, queue_scan.complete
 
@@ -377,6 +396,7 @@ class RabbitmqSession:
 
     async def replay(self, selected: SelectedMessage, message: Message) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
+        _require_publishable(message)
         if self._publish_channel is None:
             self._publish_channel = await open_channel(
                 self._connection, publisher_confirms=True, on_return_raises=True
@@ -428,7 +448,7 @@ class _QueueScan:
         if expected == 0:
             self._done.set()
 
-    async def on_message(self, incoming: AbstractIncomingMessage) -> None:
+    async def on_message(self, incoming: aiormq.abc.DeliveredMessage) -> None:
         """Process one delivery."""
         tag = incoming.delivery_tag or 0
         self.delivery_tags.add(tag)
@@ -454,22 +474,22 @@ class _QueueScan:
             self.complete = self._remaining <= 0
 
 
-def message_of(incoming: AbstractIncomingMessage) -> Message:
+def message_of(incoming: aiormq.abc.DeliveredMessage) -> Message:
     """Return a delivery as a Message."""
-    headers: dict[str, Any] = dict(incoming.headers)
+    properties = incoming.header.properties
+    headers: dict[str, Any] = dict(properties.headers or {})
     return Message(
         routing_key=incoming.routing_key or "",
-        message_id=incoming.message_id,
-        content_type=incoming.content_type,
+        message_id=properties.message_id,
+        content_type=properties.content_type,
         headers=headers,
         body=incoming.body,
-        timestamp=_stored_at(incoming),
+        timestamp=_stored_at(properties.timestamp or last_death(headers).get("time")),
     )
 
 
-def _stored_at(incoming: AbstractIncomingMessage) -> datetime.datetime | None:
-    """Return when a dead letter was stored, from the sink's timestamp or RabbitMQ's `x-death`."""
-    timestamp: Any = incoming.timestamp or last_death(incoming.headers).get("time")
+def _stored_at(timestamp: Any) -> datetime.datetime | None:
+    """Return when a dead letter was stored, from the sink's timestamp or that of RabbitMQ's `x-death`."""
     if not isinstance(timestamp, datetime.datetime):
         return None
     return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=datetime.UTC)

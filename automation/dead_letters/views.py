@@ -3,7 +3,6 @@
 import base64
 import datetime
 import hashlib
-import json
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -25,6 +24,7 @@ from automation.dead_letters.model import (
 from automation.errors import InvalidEvent
 from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
+from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
 from automation.events.types import LEGACY, NEWER
 from automation.functions import texts
@@ -246,13 +246,13 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
     }
     body, content_type = message.body, message.content_type
     if is_structured(message.content_type):
-        body = _replay_body(message.body, added)
+        body = replace_members(message.body, added, _REMOVED_ON_REPLAY)
     else:
         # Older functions reject data without a content type. Knative's source reads only the header.
         content_type = str(headers.get("content-type") or content_type or "application/json")
         headers |= {PREFIX + name: text for name, text in added.items()} | {"content-type": content_type}
     return Message(
-        routing_key=info.routing_key,
+        routing_key=model.shorten_routing_key(info.routing_key),
         message_id=message.message_id,
         content_type=content_type,
         headers=headers,
@@ -271,13 +271,6 @@ def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:
     id_fields = [attributes.get(name, "") for name in ("source", "id", "knativeerrordest")]
     seed = "\n".join(id_fields).encode() if any(id_fields) else message.body
     return hashlib.sha256(seed).hexdigest()[:32]
-
-
-def _replay_body(body: bytes, added: Mapping[str, str]) -> bytes:
-    document = {name: value for name, value in json.loads(body).items() if name not in _REMOVED_ON_REPLAY}
-    text = json.dumps({**document, **added}, ensure_ascii=False, separators=(",", ":"))
-    # an unpaired surrogate is written as its original JSON escape
-    return text.encode("utf-8", "backslashreplace")
 
 
 def _decode_error_data(encoded: str) -> str | None:

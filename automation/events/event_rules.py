@@ -2,8 +2,8 @@
 
 The control plane, `kn-lambda dev` and `FakeContext` all apply this module. `FakeContext` runs in users' test
 processes, where `automation` is not on the import path. The module therefore imports only the standard
-library and, relatively, `http_binding`. The JavaScript test context repeats the rules, and is tested with the
-same cases.
+library and, relatively, `http_binding` and `size_limits`. The JavaScript test context repeats the rules, and
+is tested with the same cases.
 
 The Broker, the consumer and the dead-letter queue read an event later. They differ in details: Go's SDK
 ignores the case of names and trims values, and a replay decodes percent signs. The rules reject every
@@ -15,9 +15,11 @@ import datetime
 import json
 import re
 from collections.abc import Iterable, Mapping
+from json.encoder import encode_basestring_ascii
 from typing import Any, Final
 
 from .http_binding import HOLDS_EVENTS, NESTED_EVENTS_PREFIX, REQUIRED
+from .size_limits import MAX_ATTRIBUTES, MAX_ATTRIBUTES_BYTES
 
 RESPONSE_TYPES: Final = frozenset(
     {
@@ -26,11 +28,8 @@ RESPONSE_TYPES: Final = frozenset(
     }
 )
 """Types that report the outcome of an invocation."""
-MAX_ATTRIBUTES_BYTES: Final = 64 * 1024
-"""Maximum total size of the attributes.
-
-RabbitMQ requires all headers to fit in one frame, which is 128 KiB by default.
-"""
+RESTORED_ATTRIBUTES: Final = ("id", "source", "type", "subject")
+"""Attributes that a start event overwrites. It carries them as JSON, and the wrappers restore them."""
 DATA_FIELDS: Final = ("data", "data_base64")
 """The members of a structured event that are not attributes."""
 
@@ -140,13 +139,23 @@ def check_deliverable(attributes: Attributes) -> None:
     for name in values:
         if not (name.isascii() and name.isalnum()):
             raise _invalid_name(name)
-    check_size(sum(len(f"{name}{value}".encode(errors="replace")) for name, value in values.items()))
+    check_size(values)
 
 
-def check_size(attribute_bytes: int) -> None:
-    """Raise RuleViolation if attributes of this total size are too large."""
-    if attribute_bytes > MAX_ATTRIBUTES_BYTES:
-        raise RuleViolation(f"the attributes exceed {MAX_ATTRIBUTES_BYTES} bytes; move values to the data")
+def check_size(
+    attributes: Attributes, max_bytes: int = MAX_ATTRIBUTES_BYTES, max_count: int = MAX_ATTRIBUTES
+) -> None:
+    """Raise RuleViolation if there are too many attributes, or if they are too large in a start event."""
+    if len(attributes) > max_count:
+        raise RuleViolation(
+            f"the event has {len(attributes)} attributes; allowed: {max_count}; move values to the data"
+        )
+    texts = [
+        name + (encode_basestring_ascii(str(value))[1:-1] if name in RESTORED_ATTRIBUTES else str(value))
+        for name, value in attributes.items()
+    ]
+    if len("".join(texts).encode(errors="replace")) > max_bytes:
+        raise RuleViolation(f"the attributes exceed {max_bytes} bytes; move values to the data")
 
 
 def is_nested(content_type: str) -> bool:

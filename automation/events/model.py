@@ -21,7 +21,7 @@ from components.settings import delivery
 
 
 class JsonText(bytes):
-    """A JSON value as text, in ASCII."""
+    """A JSON value as text, in UTF-8."""
 
 
 EMPTY_LIST: Final = JsonText(b"[]")
@@ -30,6 +30,12 @@ EMPTY_LIST: Final = JsonText(b"[]")
 def to_json_text(value: Any) -> JsonText:
     """Return a value as compact text."""
     return JsonText(json.dumps(value, separators=(",", ":")).encode())
+
+
+def to_unescaped_json_text(value: Any) -> JsonText:
+    """Like `to_json_text`, but keep non-ASCII characters, whose escapes would triple a large payload."""
+    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return JsonText(text.encode("utf-8", "backslashreplace"))  # An unpaired surrogate gets its JSON escape.
 
 
 def encode(document: Mapping[str, Any]) -> JsonText:

@@ -46,6 +46,7 @@ from automation.events.model import (
     Priority,
     SchedulerResult,
     to_json_text,
+    to_unescaped_json_text,
 )
 from automation.events.model import derive_event_id as identity_of
 from automation.events.scan_policy import MAX_FINDINGS, NOT_SCANNED, STATUSES, VULNERABILITIES, Finding, Scan
@@ -444,9 +445,8 @@ def parse_custom_event(
         name: value.isoformat() if isinstance(value, datetime.datetime) else value
         for name, value in attributes.items()
     }
-    return CustomEvent(
-        meta=meta, attributes=json_attributes, payload=None if data is None else to_json_text(data)
-    )
+    payload = None if data is None else to_unescaped_json_text(data)
+    return CustomEvent(meta=meta, attributes=json_attributes, payload=payload)
 
 
 def is_custom_type(event_type: Any) -> bool:

@@ -8,7 +8,11 @@ from typing import Any
 
 from aiohttp import StreamReader, web
 
+from automation.events.size_limits import MAX_HEADER_BYTES, MAX_HEADERS
+
 HOST = "127.0.0.1"
+HEADER_LIMITS: dict[str, Any] = {"max_field_size": MAX_HEADER_BYTES, "max_headers": MAX_HEADERS}
+"""Options for aiohttp's servers and clients that carry events. Its defaults are below the platform's."""
 _BACKLOG = 128
 """The default of aiohttp, which is larger than that of asyncio."""
 _ACCEPT_ITERATIONS = 3

@@ -19,7 +19,6 @@ from automation import large_payloads
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.ingress import Ingress
 from automation.consumer.replica import Replica
-from automation.dead_letters.model import parse_dead_letter
 from components.event_paths import ACCEPTED_HEADER
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
@@ -29,6 +28,7 @@ from service.middleware import create_application
 from service.request_body import ByteBudget
 from service.route_policy import CONSUMER_ROUTES
 from service.routing import Endpoint, build_routes
+from service.sent_events import parse_sent_event
 from service.server import run
 
 _YOUNG_OBJECTS: Final = 20_000
@@ -52,7 +52,7 @@ def create_app(settings: Settings) -> Starlette:
     async def publish(request: Request) -> Response:
         """Return 202 once the event is in RabbitMQ. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
-            event = await large_payloads.run(len(body), parse_dead_letter, request.headers.items(), body)
+            event = await large_payloads.run(len(body), parse_sent_event, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
             await ingress.publish(event, is_accepted=ACCEPTED_HEADER in request.headers)
         request.scope["minor"] = True  # Like a Broker's ingress, it logs only failures.

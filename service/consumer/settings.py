@@ -12,8 +12,9 @@ from automation.consumer.config import DispatcherConfig
 from automation.consumer.routes import Routes
 from automation.dead_letters.rabbitmq import Server
 from automation.events.field_readers import Syntax
+from automation.events.size_limits import MAX_EVENT_BYTES
 from components import naming
-from service.dead_letters.settings import IN_FLIGHT_BYTES, MAX_BODY_BYTES, read_server
+from service.dead_letters.settings import IN_FLIGHT_BYTES, read_server
 from service.http_settings import ProgramSettings, read_http
 from service.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, Variables
 
@@ -48,7 +49,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     log_level = variables.log_level()
-    http = read_http(variables, environment, MAX_BODY_BYTES)
+    http = read_http(variables, environment, MAX_EVENT_BYTES)
     retries = variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=100)
     route = DispatcherConfig(
         queue=variables.required("EVENTS_QUEUE", QUEUE),

@@ -14,13 +14,13 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from automation import large_payloads
 from automation.consumer.ingress import Ingress
-from automation.dead_letters.model import parse_dead_letter
 from automation.errors import PlatformError, Saturated
 from automation.events.trace_context import CORRELATION_HEADER
 from components.event_paths import ACCEPTED_HEADER
 from service.errors import error_response
 from service.middleware import SECURITY_HEADERS, RequestMetrics
 from service.request_context import TRACE_HEADER, create_request_context
+from service.sent_events import parse_sent_event
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""
@@ -75,7 +75,7 @@ class SmallEventMiddleware:
         context = create_request_context(headers)
         status, fields, content = 202, list[tuple[bytes, bytes]](_NO_BODY), b""
         try:
-            event = parse_dead_letter(headers.items(), body)
+            event = parse_sent_event(headers.items(), body)
             context.use_attributes(event.attributes)
             await self._ingress.publish(event, is_accepted=ACCEPTED_HEADER in headers)
         except Saturated as error:

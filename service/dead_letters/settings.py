@@ -11,6 +11,7 @@ from typing import Final
 from automation.dead_letters.local_folder import FolderSettings
 from automation.dead_letters.manager import ReplayPolicy
 from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from service.http_settings import ProgramSettings, read_http
 from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 
@@ -20,12 +21,6 @@ MAX_STORE_RETRY_SECONDS: Final = 25.0
 This is below the delivery timeout of 30 seconds. eventing-rabbitmq's dispatcher drops a dead letter after six
 attempts. Immediate errors would exhaust those attempts in half a minute. Delayed errors stretch them to three
 minutes.
-"""
-
-MAX_BODY_BYTES: Final = 10 * 1024 * 1024 + 64 * 1024
-"""A function's largest request, plus event attributes.
-
-A larger event would be lost, so no other limit is higher.
 """
 
 IN_FLIGHT_BYTES: Final = 16 * 1024 * 1024
@@ -56,7 +51,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     settings = Settings(
         log_level=variables.log_level(),
-        http=read_http(variables, environment, MAX_BODY_BYTES),
+        http=read_http(variables, environment, MAX_MESSAGE_BYTES),
         rules=(rules := _read_replay_policy(variables)),
         folder=(folder := _folder(variables, rules)),
         rabbitmq=None if folder else _rabbitmq(variables),

@@ -27,7 +27,10 @@ class DeadLetters:
         name = f"{now:%Y%m%dT%H%M%S.%f}-{next(self._numbers):06d}.json"
         document = {"received": now.isoformat().replace("+00:00", "Z"), "event": event.to_document()}
         staging = self._folder / f".{name}"
-        staging.write_text(json.dumps(document, indent=1))
+        text = json.dumps(
+            document, ensure_ascii=False, separators=(",", ":")
+        )  # A replay must fit the ingress.
+        staging.write_bytes(text.encode(errors="backslashreplace"))
         staging.replace(self._folder / name)
         for surplus in self._names()[:-_MAX_FILES]:
             (self._folder / surplus).unlink(missing_ok=True)

@@ -3,15 +3,16 @@
 import asyncio
 from pathlib import Path
 
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from local.emulator.apiserver.store import Store
 from local.emulator.eventing.broker import BrokerQueues
 from local.emulator.eventing.controller import EventingController
 from local.emulator.eventing.dead_letters import DeadLetters
 from local.emulator.eventing.delivery import Delivery
-from local.emulator.eventing.ingress import MAX_BODY_BYTES, Ingress
+from local.emulator.eventing.ingress import Ingress
 from local.emulator.eventing.ping_sources import Clock, Schedules
 from local.emulator.eventing.sender import Sender
-from local.emulator.http_server import HttpServer
+from local.emulator.http_server import HEADER_LIMITS, HttpServer
 
 _GRACE_SECONDS = 5.0
 
@@ -31,7 +32,7 @@ class Eventing(HttpServer):
         *,
         port: int = 0,
         data_dir: Path,
-        max_body_bytes: int = MAX_BODY_BYTES,
+        max_body_bytes: int = MAX_MESSAGE_BYTES,
         grace_seconds: float = _GRACE_SECONDS,
         clock: Clock | None = None,
     ) -> None:
@@ -48,7 +49,9 @@ class Eventing(HttpServer):
             ),
             schedule=self._schedules.set,
         )
-        super().__init__(Ingress(self._controller.brokers, dead_letters, max_body_bytes).handle, port)
+        super().__init__(
+            Ingress(self._controller.brokers, dead_letters, max_body_bytes).handle, port, **HEADER_LIMITS
+        )
 
     async def start(self) -> None:
         """Listen, then start the Brokers and Triggers."""

@@ -11,14 +11,13 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
+from automation.events.size_limits import MAX_EVENT_BYTES
 from local.emulator.eventing.broker import BrokerQueues
 from local.emulator.eventing.dead_letters import DeadLetters
 from local.emulator.eventing.messages import InvalidEventError, decode
 from local.emulator.http_server import read_at_most, send_continue
 
 _log = logging.getLogger(__name__)
-MAX_BODY_BYTES = 8 << 20
-"""The default size limit of an event or a batch."""
 
 
 class Ingress:
@@ -70,6 +69,8 @@ class Ingress:
             text = f"broker {name!r} not found in namespace {namespace!r}; the path must be /namespace/broker"
             return _reject(request, 404, text)
         messages = decode({name.lower(): value for name, value in request.headers.items()}, body)
+        if broker and any(len(event.data or b"") > MAX_EVENT_BYTES for event in messages):
+            return _reject(request, 413, f"an event's data exceeds the limit of {MAX_EVENT_BYTES} bytes")
         # If one event has no hops left, the whole batch is rejected.
         if broker and (expired := [event.attributes["id"] for event in messages if event.hops <= 0]):
             raise InvalidEventError(

@@ -140,7 +140,8 @@ def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
         raise ValueError("an event cannot have both data and data_base64")
     if isinstance(data, str) and not _is_json(attributes):
         return attributes, data.encode(errors="surrogatepass")
-    return attributes, json.dumps(data, separators=(",", ":")).encode()
+    text = json.dumps(data, ensure_ascii=False, separators=(",", ":"))
+    return attributes, text.encode(errors="backslashreplace")
 
 
 def _to_message(raw_attributes: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:

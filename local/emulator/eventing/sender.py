@@ -12,7 +12,7 @@ from aiohttp.resolver import ThreadedResolver
 from local.emulator.addresses import INGRESS_HOST
 from local.emulator.eventing.messages import Message
 from local.emulator.eventing.retries import Response
-from local.emulator.http_server import read_at_most
+from local.emulator.http_server import HEADER_LIMITS, read_at_most
 
 _IDLE_SECONDS = 60.0
 _CHUNKED_MIN_BYTES = 1 << 18
@@ -33,6 +33,7 @@ class Sender:
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=True,
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
+            **HEADER_LIMITS,
         )
 
     async def send(self, url: str, message: Message, timeout_seconds: float) -> Response:

@@ -7,6 +7,7 @@ from aiohttp import web
 from multidict import CIMultiDict, MultiMapping
 from yarl import URL
 
+from local.emulator.http_server import HEADER_LIMITS
 from local.emulator.objects import Key
 from local.emulator.serving.load_balancing import Backend
 
@@ -56,7 +57,7 @@ class Proxy:
             auto_decompress=False,
             skip_auto_headers=("User-Agent", "Accept", "Accept-Encoding", "Content-Type"),
             max_line_size=BUFFERED_BYTES,
-            max_field_size=BUFFERED_BYTES,
+            **HEADER_LIMITS,
         )
         # aiohttp would repeat idempotent requests if the pod dies while it handles them.
         self._session._retry_connection = False

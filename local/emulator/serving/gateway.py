@@ -12,7 +12,7 @@ import aiohttp
 from aiohttp import web
 from multidict import CIMultiDict
 
-from local.emulator.http_server import HttpServer, send_continue
+from local.emulator.http_server import HEADER_LIMITS, HttpServer, send_continue
 from local.emulator.objects import Json, Key
 from local.emulator.serving.forwarding import (
     BUFFERED_BYTES,
@@ -37,7 +37,7 @@ class Gateway(HttpServer):
     """An HTTP server in front of all revisions. `requests` counts the received requests."""
 
     def __init__(self, find: FindRevision, port: int) -> None:
-        sizes: Json = {"max_line_size": BUFFERED_BYTES, "max_field_size": BUFFERED_BYTES}
+        sizes: Json = {"max_line_size": BUFFERED_BYTES, **HEADER_LIMITS}
         super().__init__(self._handle, port, handler_cancellation=True, auto_decompress=False, **sizes)
         self.requests = 0
         self.mapped: dict[str, Key] = {}

@@ -16,9 +16,6 @@ import (
 
 // Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O.
 
-// maxDecompressedBytes limits a decompressed body, because a small body can expand to gigabytes.
-const maxDecompressedBytes = 10 << 20
-
 var (
 	charsetName = regexp.MustCompile(`(?i)charset\s*=\s*["']?([\w.:-]+)`)
 	// windows1252 has the characters from 0x80 to 0x9f, where it differs from Unicode.
@@ -39,10 +36,10 @@ func decompress(body []byte, encoding string) ([]byte, error) {
 	if err != nil {
 		return nil, invalidEventf("content-encoding is gzip, but the body is not valid gzip data")
 	}
-	data, err := io.ReadAll(io.LimitReader(reader, maxDecompressedBytes+1))
+	data, err := io.ReadAll(io.LimitReader(reader, maxDeliveryBytes+1))
 	switch {
-	case len(data) > maxDecompressedBytes:
-		return nil, invalidEventf("the body exceeds %d bytes after decompression", maxDecompressedBytes)
+	case len(data) > maxDeliveryBytes:
+		return nil, invalidEventf("the body exceeds %d bytes after decompression", maxDeliveryBytes)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, invalidEventf("content-encoding is gzip, but the body is truncated")
 	case err != nil:

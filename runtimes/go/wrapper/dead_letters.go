@@ -14,9 +14,6 @@ import (
 // The eventing-rabbitmq dispatcher treats such a response as a successful delivery and publishes it to the Broker. The
 // Broker routes it to the dead-letter sink, which stores the event.
 
-// maxRejectedBytes limits an attached event. It is 2 MiB in base64, the most that the control plane accepts.
-const maxRejectedBytes = 3 << 19
-
 // originalRequest is a request that may have to be attached to the response.
 type originalRequest struct {
 	header http.Header
@@ -26,7 +23,7 @@ type originalRequest struct {
 // deadLetter returns the event as a JSON member for a permanent rejection, or nil for any other response. A 5xx is
 // retried and eventually dead-lettered, and a direct caller sees the response.
 func (a *originalRequest) deadLetter(status int) []byte {
-	if a == nil || status < 400 || status >= 500 || len(a.body) > maxRejectedBytes {
+	if a == nil || status < 400 || status >= 500 || len(a.body) > maxDeliveryBytes {
 		return nil
 	}
 	if eventType := a.header.Get("Ce-Type"); eventType == "" || eventType == directType {

@@ -6,15 +6,15 @@
 // uses only the standard library. It is independent of Kubernetes, brokers and builds, and reads its settings from the
 // environment (settings.go).
 //
-// Files, from the lowest layer up: settings, events (request decoding), context (per invocation), logs, call_failures
-// (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON encoding), invoker
-// (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events), publishing (emit),
-// metrics, memory (the memory limit), tracing (spans), records (sends invocation records), kept_calls (samples with
-// event data) with masks, text_search and outgoing_requests, routes, messages (requests and responses), request_origins
-// (internal or public), clients (address and scheme), public_requests (admission), server and shutdown. Web functions
-// add exchanges (streamed responses), function_urls (AWS function URL events), applications (http.Handler support),
-// response_headers (cookies and preflights) and web_routes. Files with the same name have the same job in every
-// runtime.
+// Files, from the lowest layer up: limits, settings, events (request decoding), context (per invocation), logs,
+// call_failures (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON
+// encoding), invoker (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events),
+// publishing (emit), metrics, memory (the memory limit), tracing (spans), records (sends invocation records),
+// kept_calls (samples with event data) with masks, text_search and outgoing_requests, routes, messages (requests and
+// responses), request_origins (internal or public), clients (address and scheme), public_requests (admission), server
+// and shutdown. Web functions add exchanges (streamed responses), function_urls (AWS function URL events), applications
+// (http.Handler support), response_headers (cookies and preflights) and web_routes. Files with the same name have the
+// same job in every runtime.
 //
 // A program with its own `func main` runs behind the command in proxy/, which uses this package.
 package wrapper

@@ -55,9 +55,9 @@ func (c *invocation) emit(eventType string, data any, attributes ...string) erro
 	case err != nil:
 		reason := strings.TrimPrefix(err.Error(), "json: ")
 		return &emitError{message: fmt.Sprintf("the event %s is not JSON-serializable: %s: %s", eventType, invalidValuePath(fields), reason)}
-	case len(body) > maxResultBytes:
+	case len(body) > maxEventBytes:
 		const format = "the event %s is %d bytes, but at most %d are allowed; store the data and publish its location"
-		return &emitError{message: fmt.Sprintf(format, eventType, len(body), maxResultBytes)}
+		return &emitError{message: fmt.Sprintf(format, eventType, len(body), maxEventBytes)}
 	case os.Getenv("KNATIVE_LAMBDA_TRIAL") != "":
 		return nil
 	}

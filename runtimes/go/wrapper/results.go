@@ -14,12 +14,8 @@ import (
 
 // Encodes handler results as JSON, and locates values that cannot be serialized.
 
-const (
-	// maxResultBytes limits the result of an event. The Broker accepts 8 MiB, including the invocation's metadata.
-	maxResultBytes = 8<<20 - 16<<10
-	// maxPathDepth bounds the search in cyclic values.
-	maxPathDepth = 20
-)
+// maxPathDepth bounds the search in cyclic values.
+const maxPathDepth = 20
 
 // enforceSizeLimit fails a result that the Broker would reject and retry. Direct invocations have no limit.
 func enforceSizeLimit(c *invocation, out outcome) outcome {

@@ -15,7 +15,6 @@ import (
 
 const (
 	maxConnections = 512
-	maxHeadBytes   = 32 << 10
 	// readTimeout limits a request's body and the idle time between two requests. It is long enough that proxies close
 	// idle connections first.
 	readTimeout  = 120 * time.Second
@@ -48,7 +47,7 @@ func newServer(listener net.Listener, settings settings, admit, respond responde
 	s.bodies.maxBytes = settings.maxBodyBytes
 	s.Server = http.Server{
 		Handler: s, ConnState: s.limitConnections, DisableGeneralOptionsHandler: true,
-		MaxHeaderBytes: maxHeadBytes, ReadHeaderTimeout: headTimeout, IdleTimeout: readTimeout,
+		MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: headTimeout, IdleTimeout: readTimeout,
 		ErrorLog: slog.NewLogLogger(logger("wrapper.server").Handler(), slog.LevelWarn),
 	}
 	go func() { _ = s.Serve(listener) }() // returns at shutdown

@@ -59,7 +59,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 		timeout:           timeout,
 		drain:             read.seconds("DRAIN_SECONDS", max(minDrainSeconds, timeout.Seconds()+replySeconds), 0, 3600),
 		maxConcurrency:    int(read.integer("MAX_CONCURRENCY", 100, 1, 10_000)),
-		maxBodyBytes:      int64(read.integer("MAX_BODY_BYTES", 10<<20, 1, 1<<30)),
+		maxBodyBytes:      int64(read.integer("MAX_BODY_BYTES", maxDeliveryBytes, 1, 1<<30)),
 		level:             read.level("LOG_LEVEL", "info"),
 		mixedEvent:        read.choice("HANDLER_EVENT", "mixed", "data") == "mixed",
 		reportContext:     read.flag("REPORT_CONTEXT"),

@@ -2,9 +2,8 @@
 // Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O. Loaded on first use.
 
 const { gunzipSync } = require('node:zlib');
+const { MAX_DELIVERY_BYTES } = require('./limits');
 
-/** Limit for a decompressed body, because a small body can expand to gigabytes. */
-const MAX_BYTES = 10 * 1024 * 1024;
 /** Characters from 0x80 to 0x9f: some versions of Node.js leave them as in latin-1 (nodejs/node#56542). */
 const WINDOWS_1252 = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ';
 const CHARSET = /charset\s*=\s*["']?([\w.:-]+)/i;
@@ -17,9 +16,9 @@ function decompress(body, encoding) {
     throw Object.assign(new Error(message), { status: 415 });
   }
   try {
-    return gunzipSync(body, { maxOutputLength: MAX_BYTES });
+    return gunzipSync(body, { maxOutputLength: MAX_DELIVERY_BYTES });
   } catch ({ code }) {
-    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body exceeds ${MAX_BYTES} bytes after decompression`);
+    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body exceeds ${MAX_DELIVERY_BYTES} bytes after decompression`);
     if (code === 'Z_BUF_ERROR') throw new Error('content-encoding is gzip, but the body is truncated');
     throw new Error('content-encoding is gzip, but the body is not valid gzip data');
   }

@@ -5,9 +5,9 @@
 // Broker routes it to the dead-letter sink, which stores the event.
 
 const { DIRECT_TYPE, unquote } = require('./events');
+const { MAX_DELIVERY_BYTES } = require('./limits');
 
 const HEADER = ['ce-deadletter', 'true']; // the dead-letter sink's Trigger filters on this
-const MAX_EVENT_BYTES = 3 * 512 * 1024; // 2 MiB in base64, the most that the control plane accepts
 
 /**
  * Attach the event to a permanent rejection, and return any other response unchanged. A 5xx is retried and eventually
@@ -16,7 +16,7 @@ const MAX_EVENT_BYTES = 3 * 512 * 1024; // 2 MiB in base64, the most that the co
 function attachRejectedEvent(response, { headers, body }) {
   const { status } = response;
   const isDelivered = (headers['ce-type'] ?? DIRECT_TYPE) !== DIRECT_TYPE;
-  if (!isDelivered || status < 400 || status >= 500 || body.length > MAX_EVENT_BYTES) return response;
+  if (!isDelivered || status < 400 || status >= 500 || body.length > MAX_DELIVERY_BYTES) return response;
   const attributes = Object.entries(headers).filter(([name]) => name.startsWith('ce-'));
   const event = {
     ...Object.fromEntries(attributes.map(([name, value]) => [name.slice(3), unquote(value)])),

@@ -8,6 +8,7 @@
 const { randomUUID } = require('node:crypto');
 // Captured now, because outgoing_requests and the function's libraries replace `request`.
 const { request: httpRequest } = require('node:http');
+const { MAX_EVENT_BYTES } = require('./limits');
 
 const TIMEOUT_MS = 10_000;
 const RETRY_DELAYS_MS = [100, 500, 2000];
@@ -49,12 +50,12 @@ function dataFields(data) {
 }
 
 function encode(event) {
-  const { MAX_RESULT_BYTES, serialize } = require('./results'); // a project's own server may never need it
+  const { serialize } = require('./results'); // a project's own server may never need it
   const { json, fault } = serialize(event);
   if (fault) throw new EmitError(`the event ${event.type} is not JSON-serializable: ${fault}`);
   const body = Buffer.from(json);
-  if (body.length <= MAX_RESULT_BYTES) return body;
-  throw new EmitError(`the event ${event.type} is ${body.length} bytes, but at most ${MAX_RESULT_BYTES} are allowed; store the data and publish its location`);
+  if (body.length <= MAX_EVENT_BYTES) return body;
+  throw new EmitError(`the event ${event.type} is ${body.length} bytes, but at most ${MAX_EVENT_BYTES} are allowed; store the data and publish its location`);
 }
 
 async function deliver(type, body, signal) {

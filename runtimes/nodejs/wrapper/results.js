@@ -4,8 +4,8 @@
 const { Stream } = require('node:stream');
 const { DIRECT_SOURCE } = require('./events');
 const failures = require('./call_failures');
+const { MAX_RESULT_BYTES } = require('./limits');
 
-const MAX_RESULT_BYTES = 8 * 1024 * 1024 - 16 * 1024; // the Broker accepts 8 MiB, including invocation metadata
 const RESULT_HINT = 'return objects, arrays, strings, numbers, booleans and null, or a Response';
 const SUSPECT = /null|\{(?:\}|"0":|"type":"Buffer")/; // only this output can hide a non-JSON value
 const LEGACY_REJECTED_TAGS = /^(?:Map|Set|WeakMap|WeakSet|Promise|Error)$/; // rejected in legacy mode if without keys
@@ -121,4 +121,4 @@ function bodyOf(bytes, type) {
   return { body: bytes.toString('base64'), isBase64Encoded: true };
 }
 
-module.exports = { MAX_RESULT_BYTES, STALE_FETCH_HEADERS, enforceSizeLimit, outcomeOf, resultFromResponse, serialize };
+module.exports = { STALE_FETCH_HEADERS, enforceSizeLimit, outcomeOf, resultFromResponse, serialize };

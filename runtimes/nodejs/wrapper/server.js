@@ -2,6 +2,7 @@
 // The HTTP server: node:http with limits, handling one request at a time per connection.
 
 const http = require('node:http');
+const { MAX_HEADER_BYTES } = require('./limits');
 const logs = require('./logs');
 const { filterHeaders } = require('./response_headers');
 
@@ -18,7 +19,7 @@ const UNIQUE_HEADERS = new Set([
 ]);
 const AUTHORITY = /^https?:\/\/[^/?]+\/?/i; // before the path, in a target as for a proxy
 const OPTIONS = {
-  maxHeaderSize: 32 * 1024,
+  maxHeaderSize: MAX_HEADER_BYTES,
   headersTimeout: 10_000,
   requestTimeout: 70_000,
   keepAliveTimeout: 120_000,
@@ -27,7 +28,7 @@ const OPTIONS = {
 };
 const CLIENT_ERRORS = {
   ERR_HTTP_REQUEST_TIMEOUT: [408, 'Request Timeout', 'the request did not arrive in time'],
-  HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', 'the request headers exceed 32768 bytes'],
+  HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', `the request headers exceed ${MAX_HEADER_BYTES} bytes`],
 };
 
 /**

@@ -2,6 +2,8 @@
 // The wrapper's settings, read once from the environment. Names, units and limits match the Python wrapper
 // (runtimes/python/wrapper/settings.py).
 
+const { MAX_DELIVERY_BYTES } = require('./limits');
+
 const LEVELS = ['debug', 'info', 'warning', 'error'];
 const MIN_DRAIN_SECONDS = 30;
 const REPLY_SECONDS = 5; // for sending the response after an invocation times out
@@ -47,7 +49,7 @@ function readSettings(env) {
     timeoutSeconds,
     drainSeconds: number('DRAIN_SECONDS', Math.max(MIN_DRAIN_SECONDS, timeoutSeconds + REPLY_SECONDS), 0, 3600, false),
     maxConcurrency: number('MAX_CONCURRENCY', 100, 1, 10_000),
-    maxBodyBytes: number('MAX_BODY_BYTES', 10 * 1024 * 1024, 1, 1024 ** 3),
+    maxBodyBytes: number('MAX_BODY_BYTES', MAX_DELIVERY_BYTES, 1, 1024 ** 3),
     logLevel: level(env.LOG_LEVEL, problems),
     handlerEvent: choice('HANDLER_EVENT', 'mixed', 'data'),
     durable: choice('DURABLE', 'false', 'true', 'replays'),

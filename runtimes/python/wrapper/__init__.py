@@ -6,7 +6,7 @@ is configured by environment variables (`settings.py`), and knows nothing of Kub
 Modules with the same name have the same job in all languages.
 
 Modules, lowest layer first:
-- HTTP: `http11` (parser), `body_encodings`, `pending_connections`, `server` (sockets and threads).
+- HTTP: `limits`, `http11` (parser), `body_encodings`, `pending_connections`, `server` (sockets and threads).
 - Input: `settings`, `events` (CloudEvents decoding), `context` (the handler's second argument).
 - Logging: `own_loggers`, `logs`.
 - Handlers: `call_failures` (error classes), `handlers` (loading), `mixed_events` (the legacy first argument).

@@ -7,8 +7,8 @@ import codecs
 import re
 import zlib
 
-MAX_BYTES = 10 * 1024 * 1024
-"""Maximum decompressed size. A small body can expand to gigabytes."""
+from .limits import MAX_DELIVERY_BYTES
+
 _GZIP_WBITS = 31
 """The `wbits` value that selects the gzip format in zlib."""
 _CHARSET = re.compile(r"""charset\s*=\s*["']?([\w.:-]+)""", re.IGNORECASE)
@@ -26,11 +26,11 @@ def decompress(body: bytes, encoding: str) -> bytes:
         )
     decompressor = zlib.decompressobj(_GZIP_WBITS)
     try:
-        data = decompressor.decompress(body, MAX_BYTES + 1)
+        data = decompressor.decompress(body, MAX_DELIVERY_BYTES + 1)
     except zlib.error as error:
         raise ValueError("content-encoding is gzip, but the body is not valid gzip data") from error
-    if len(data) > MAX_BYTES:
-        raise ValueError(f"the body exceeds {MAX_BYTES} bytes after decompression")
+    if len(data) > MAX_DELIVERY_BYTES:
+        raise ValueError(f"the body exceeds {MAX_DELIVERY_BYTES} bytes after decompression")
     if not decompressor.eof:
         raise ValueError("content-encoding is gzip, but the body is truncated")
     return data

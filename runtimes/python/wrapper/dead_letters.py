@@ -9,11 +9,10 @@ import json
 
 from .events import DIRECT_TYPE, unquote
 from .http11 import Request, Response
+from .limits import MAX_DELIVERY_BYTES
 
 HEADER = "ce-deadletter: true"
 """The attribute that the dead-letter sink's Trigger filters on."""
-MAX_EVENT_BYTES = 3 * 512 * 1024
-"""Maximum size of an embedded event. It is 2 MiB in base64, which is the control plane's limit."""
 
 
 def attach_rejected_event(response: Response, request: Request) -> Response:
@@ -24,7 +23,7 @@ def attach_rejected_event(response: Response, request: Request) -> Response:
     """
     headers, body = request.headers, request.body
     is_delivered = headers.get("ce-type", DIRECT_TYPE) != DIRECT_TYPE
-    if not (is_delivered and 400 <= response.status < 500 and len(body) <= MAX_EVENT_BYTES):
+    if not (is_delivered and 400 <= response.status < 500 and len(body) <= MAX_DELIVERY_BYTES):
         return response
     event = {name[3:]: unquote(value) for name, value in headers.items() if name.startswith("ce-")}
     if "content-type" in headers:

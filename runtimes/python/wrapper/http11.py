@@ -12,9 +12,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from .clients import CORRECTED_HEADERS
+from .limits import MAX_HEADER_BYTES
 
-MAX_HEAD_BYTES = 32 * 1024
-"""Limit for the request line and headers together. Trailers have the same limit."""
 MAX_CHUNK_LINE_BYTES = 256
 """Limit for a chunk's size line, including the ignored extensions and CRLF."""
 
@@ -200,8 +199,8 @@ class RequestReader:
         while self._buffer.startswith(b"\r\n"):  # Some clients send an empty line after a body.
             del self._buffer[:2]
         end = self._buffer.find(b"\r\n\r\n")
-        if end > MAX_HEAD_BYTES or (end < 0 and len(self._buffer) > MAX_HEAD_BYTES):
-            raise BadRequest(431, f"the request headers exceed {MAX_HEAD_BYTES} bytes")
+        if end > MAX_HEADER_BYTES or (end < 0 and len(self._buffer) > MAX_HEADER_BYTES):
+            raise BadRequest(431, f"the request headers exceed {MAX_HEADER_BYTES} bytes")
         if end < 0:
             return None
         line, _, headers = self._buffer[: end + 2].decode("latin-1").partition("\r\n")
@@ -275,8 +274,8 @@ class _ChunkedBody:
     def _take_trailers(self, buffer: bytearray) -> bytes | None:
         end = buffer.find(b"\r\n\r\n", self._position)
         size = (end if end >= 0 else len(buffer)) - self._position
-        if size > MAX_HEAD_BYTES:
-            raise BadRequest(431, f"the trailers are larger than {MAX_HEAD_BYTES} bytes")
+        if size > MAX_HEADER_BYTES:
+            raise BadRequest(431, f"the trailers are larger than {MAX_HEADER_BYTES} bytes")
         if end < 0:
             return None
         _parse_headers(buffer[self._position + 2 : end + 2].decode("latin-1"))

@@ -16,7 +16,8 @@ from typing import Any
 from urllib.parse import quote, urlsplit
 
 from .context import Context, new_id
-from .results import MAX_RESULT_BYTES, encode_json, invalid_value_path
+from .limits import MAX_EVENT_BYTES
+from .results import encode_json, invalid_value_path
 
 TIMEOUT_SECONDS = 10.0
 """The time limit of one `emit`, including its retries."""
@@ -95,9 +96,9 @@ def _encode(event: dict[str, Any]) -> bytes:
         raise EmitError(
             f"the event {event['type']} is not JSON-serializable: {error}{invalid_value_path(event)}"
         ) from None
-    if len(body) > MAX_RESULT_BYTES:
+    if len(body) > MAX_EVENT_BYTES:
         raise EmitError(
-            f"the event {event['type']} is {len(body)} bytes, but at most {MAX_RESULT_BYTES} are allowed; "
+            f"the event {event['type']} is {len(body)} bytes, but at most {MAX_EVENT_BYTES} are allowed; "
             "store the data and publish its location"
         )
     return body

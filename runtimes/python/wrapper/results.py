@@ -7,9 +7,7 @@ from typing import Any
 from .call_failures import Outcome, ResultNotJson, result_too_large
 from .context import Context
 from .events import DIRECT_SOURCE
-
-MAX_RESULT_BYTES = 8 * 1024 * 1024 - 16 * 1024
-"""Maximum result size for an event. The Broker's limit of 8 MiB includes the response's other fields."""
+from .limits import MAX_RESULT_BYTES
 
 MAX_PATH_CHARACTERS = 200
 """Maximum length of the path to an unserializable value in an error message."""

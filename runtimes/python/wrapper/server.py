@@ -19,6 +19,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from .http11 import CONTINUE, SENT, BadRequest, Request, RequestReader, Response, encode, has_body
+from .limits import MAX_DELIVERY_BYTES
 
 _log = logging.getLogger("wrapper.server")
 
@@ -45,7 +46,7 @@ class Limits(NamedTuple):
     linger_seconds: float = 30.0
     linger_idle_seconds: float = 1.0
     """Total and idle time limits for discarding a rejected peer's input, so it can read the response."""
-    max_body_bytes: int = 10 * 1024 * 1024
+    max_body_bytes: int = MAX_DELIVERY_BYTES
     max_connections: int = 512
 
 

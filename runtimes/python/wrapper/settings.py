@@ -5,6 +5,8 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from .limits import MAX_DELIVERY_BYTES
+
 LOG_LEVELS = ("debug", "info", "warning", "error")
 _MIN_DRAIN_SECONDS = 30.0
 _REPLY_SECONDS = 5.0
@@ -40,7 +42,7 @@ class Settings(NamedTuple):
     """DRAIN_SECONDS: how long requests in flight may take to finish after SIGTERM."""
     max_concurrency: int = 100
     """MAX_CONCURRENCY: the limit of concurrent invocations. Others wait, at most for their timeout."""
-    max_body_bytes: int = 10 * 1024 * 1024
+    max_body_bytes: int = MAX_DELIVERY_BYTES
     """MAX_BODY_BYTES: the largest request body."""
     log_level: str = "info"
     handler_event: str = "mixed"
@@ -80,7 +82,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
             "DRAIN_SECONDS", max(_MIN_DRAIN_SECONDS, timeout + _REPLY_SECONDS), 0, 3600
         ),
         max_concurrency=reader.integer("MAX_CONCURRENCY", 100, 1, 10_000),
-        max_body_bytes=reader.integer("MAX_BODY_BYTES", 10 * 1024 * 1024, 1, 1024**3),
+        max_body_bytes=reader.integer("MAX_BODY_BYTES", MAX_DELIVERY_BYTES, 1, 1024**3),
         log_level=reader.level("LOG_LEVEL", "info"),
         handler_event=reader.choice("HANDLER_EVENT", "mixed", "data"),
         durable=reader.choice("DURABLE", "false", "true", "replays"),

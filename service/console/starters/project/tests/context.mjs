@@ -1,7 +1,8 @@
 // A handler's context for unit tests. To update this file, run `kn-lambda init . --update`.
 
-const MAX_EVENT_BYTES = 8176 * 1024;
+const MAX_EVENT_BYTES = 10 * 1024 * 1024 + 64 * 1024;
 const MAX_ATTRIBUTES_BYTES = 64 * 1024;
+const MAX_ATTRIBUTES = 200;
 const PLATFORM_TYPE = /^(io\.knative\.lambda\.|network\.notifi\.lambda\.|dev\.knative\.sources\.ping$)/;
 const RESPONSE_TYPE = /^(io\.knative\.lambda\.response\.(success|error|timeout)|network\.notifi\.lambda\.parser\.complete)$/;
 const TIME = /^(\d{4}-\d\d-\d\d)T([01]\d|2[0-3]):[0-5]\d:([0-5]\d|60)(\.\d+)?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$/i;
@@ -65,7 +66,11 @@ function checkEvent(type, data, attributes) {
   }
   if (/[%"]|^\s|\s$/.test(type)) throw new Error("type: remove percent signs, quotes and surrounding spaces");
   if (PLATFORM_TYPE.test(type) && !RESPONSE_TYPE.test(type)) throw new Error("type: a function can publish only custom events");
-  if (Buffer.byteLength(members.flat().join("")) > MAX_ATTRIBUTES_BYTES) {
+  if (members.length > MAX_ATTRIBUTES) throw new Error(`the event has ${members.length} attributes; allowed: ${MAX_ATTRIBUTES}`);
+  // The platform carries these four as ASCII JSON.
+  const escape = (value) => JSON.stringify(value).slice(1, -1).replace(/[^ -~]/g, "\\u0000");
+  const texts = members.map(([name, value]) => name + (["id", "source", "type", "subject"].includes(name) ? escape(value) : value));
+  if (Buffer.byteLength(texts.join("")) > MAX_ATTRIBUTES_BYTES) {
     throw new Error(`the attributes exceed ${MAX_ATTRIBUTES_BYTES} bytes; move values to the data`);
   }
 }
