@@ -1,6 +1,7 @@
 """Checks that the control plane runs. An update that changes nothing has not waited for it."""
 
 import http.client
+import json
 import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
@@ -50,9 +51,14 @@ def request_readiness(kube: Mapping[str, str]) -> str:
             host = urlsplit(tunnel.url).netloc
             with closing(http.client.HTTPConnection(host, timeout=_REQUEST_SECONDS)) as connection:
                 connection.request("GET", "/ready")
-                status = connection.getresponse().status
+                response = connection.getresponse()
+                status, body = response.status, response.read()
     except CommandError as error:
         return error.message
     except (OSError, http.client.HTTPException) as error:
         return f"the request through port forwarding failed: {error}"
-    return "" if status == http.HTTPStatus.OK else f"GET /ready returned {status}"
+    if status != http.HTTPStatus.OK:
+        return f"GET /ready returned {status}"
+    # A replica stays ready during an outage of its storage.
+    states = json.loads(body).get("dependencies", {})
+    return "; ".join(f"{name}: {state}" for name, state in states.items() if state != "ok")

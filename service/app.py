@@ -84,7 +84,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         count = min(count, 1) if throttle.is_throttled(owner_of(tenant_id)) else count
         return event_quota.charge_available(tenant_id, count, leaves_room=leaves_room)
 
-    metrics, health = Metrics(lambda: automation.stats), Health(check)
+    metrics, health = Metrics(lambda: automation.stats), Health(check, survives_outages=True)
     event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
     throttle = Throttle()
     automation.charge_returned_events = charge_returned_events

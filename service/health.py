@@ -17,10 +17,19 @@ CACHE_SECONDS: Final = 10.0
 
 
 class Health:
-    """Serves probes. `check` returns `ok` or an error for each dependency."""
+    """Serves probes. `check` returns `ok` or an error for each dependency.
 
-    def __init__(self, check: Callable[[], Awaitable[Mapping[str, str]]]) -> None:
+    With `survives_outages`, the dependencies must work only once, which shows that the replica is configured
+    correctly. All replicas share them, so an outage would otherwise remove every replica from its Service,
+    and also stop the requests that do not need them.
+    """
+
+    def __init__(
+        self, check: Callable[[], Awaitable[Mapping[str, str]]], *, survives_outages: bool = False
+    ) -> None:
         self._check = check
+        self._survives_outages = survives_outages
+        self._has_worked = False
         self._draining_since: float | None = None
         self._latest: tuple[float, Mapping[str, str]] | None = None
         self._checking = asyncio.Lock()
@@ -66,9 +75,11 @@ class Health:
         return JSONResponse({"status": "healthy", "healthy": True, "version": VERSION})
 
     async def _ready(self, request: Request) -> JSONResponse:
-        """Return 200 if every dependency works, otherwise 503. Both list each dependency's state."""
+        """Return 200 if the replica should get requests, otherwise 503. Both list each dependency's state."""
         dependencies = await self._check_dependencies()
-        is_ready = not self.draining and all(state == "ok" for state in dependencies.values())
+        is_working = all(state == "ok" for state in dependencies.values())
+        self._has_worked |= is_working
+        is_ready = not self.draining and (self._has_worked if self._survives_outages else is_working)
         status = "draining" if self.draining else "ready" if is_ready else "not_ready"
         body = {"status": status, "ready": is_ready, "dependencies": dependencies, "version": VERSION}
         return JSONResponse(body, status_code=200 if is_ready else 503)

@@ -117,10 +117,13 @@ def test_control_plane_that_does_not_run_is_an_error(statuses, message):
         readiness.wait_for_control_plane(Client(statuses), "own", lambda _: None, sleep=lambda _: None)
 
 
-@pytest.mark.parametrize(("status", "problem"), [(200, ""), (503, "GET /ready returned 503")])
-def test_only_a_ready_response_counts(monkeypatch, status, problem):
+@pytest.mark.parametrize(
+    ("status", "state", "problem"),
+    [(200, "ok", ""), (200, "no response", "storage: no response"), (503, "ok", "GET /ready returned 503")],
+)
+def test_only_a_ready_response_counts(monkeypatch, status, state, problem):
     with TinyServer() as server:
-        server.answers.append(Response(status))
+        server.answers.append(Response(status, {"dependencies": {"storage": state}}))
         tunnel = SimpleNamespace(url=server.url, close=lambda: None)
         monkeypatch.setattr(readiness, "Tunnel", lambda kube, notify, target: tunnel)
 

@@ -38,11 +38,12 @@ def missing_lines(lines, text):
     return {line.strip() for line in lines.strip().splitlines()} - set(text.splitlines())
 
 
-async def test_only_readiness_depends_on_dependencies(client, automation):
+async def test_readiness_needs_the_dependencies_only_once(client, automation):
     healthy = {"status": "healthy", "healthy": True, "version": VERSION}
     for automation.dependencies, status, word, up in [
-        ({"storage": "ok", "state": "ok"}, 200, "ready", [1, 1]),
         ({"storage": "ok", "state": "no answer"}, 503, "not_ready", [1, 0]),
+        ({"storage": "ok", "state": "ok"}, 200, "ready", [1, 1]),
+        ({"storage": "no answer", "state": "no answer"}, 200, "ready", [0, 0]),
         ({"state": "ok"}, 200, "ready", [None, 1]),
     ]:
         body = {"status": word, "ready": status == 200, "dependencies": automation.dependencies}
