@@ -174,6 +174,7 @@ paths:
     get:
       operationId: ready
       summary: Readiness probe, with the status of each dependency
+      description: A replica becomes ready once all dependencies have responded, and stays ready during their outages.
       responses: &ready_responses
         '200': &ready {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Ready'}}}}
         '503': *ready
@@ -1131,7 +1132,7 @@ paths:
         '400': *bad_request
         '403': *forbidden
         '404': *not_found
-        '413': {description: The event is larger than 10 MiB., content: {application/json: {}}}
+        '413': {description: The event is larger than 10 MiB plus 64 KiB., content: {application/json: {}}}
         '429': *too_many
         '500': *failure
         '503': *unavailable

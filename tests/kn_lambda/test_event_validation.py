@@ -35,6 +35,8 @@ UNDELIVERABLE = [
     {"order_id": "17"},
     {"größe": "17"},
     {"note": "x" * 70_000},
+    {"subject": "é" * 12_000},
+    {f"n{number}": 1 for number in range(200)},
     {"id": 17},
     {"source": ""},
     {"Subject": "17"},
@@ -95,7 +97,7 @@ def test_fake_context_dev_and_the_platform_agree(event):
     (float("nan"), "not JSON-serializable"),
     (b"\x00", ""),
     ({"at": datetime.date(2026, 1, 31)}, ""),
-    too_large=("x" * 2**23, "store the data and publish its location"),
+    too_large=("x" * 11 * 2**20, "store the data and publish its location"),
 )
 def test_fake_context_encodes_data_as_the_runtime_does(data, problem):
     with expect_error(problem, EmitError):

@@ -358,7 +358,7 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("blanks around a value", _with_header("X-Correlation-ID: \t c-1 \t "), 200),
     ("an upgrade, as Java asks for it", _posted(Connection="HTTP2-Settings, Upgrade", Upgrade="h2c"), 200),
     ("3,000 headers", _posted(**{f"a{number}": "1" for number in range(3000)}, **{"ce-ext": "1"}), 200),
-    ("a large head", _posted(**{"X-A": "x" * 60_000}), 431),
+    ("a large head", _posted(**{"X-A": "x" * 300_000}), 431),
     ("TLS", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400),
     *((line, _posted(f"{line} HTTP/1.1"), 405) for line in ("POST /health", "PUT /metrics")),
     *((path, _posted(f"GET {path} HTTP/1.1"), 404) for path in ("/favicon.ico", "/_knative-lambda/health")),

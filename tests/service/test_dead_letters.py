@@ -54,6 +54,18 @@ async def test_stores_counts_lists_and_purges(client, program):
     assert (purged.json()["purged"], await list_dead_letters(client)) == (1, [])
 
 
+@cases("{", "[]", '{"event": {}}', json.dumps({"received": 1, "event": {"note": "x" * 90_000}}))
+async def test_unreadable_file_breaks_no_request(content, client, program):
+    (program.folder / "unreadable.json").write_text(content)
+    program.store_dead_letter("usual")
+
+    listed = await list_dead_letters(client)
+    replayed = (await client.post(f"{PATH}/replay", json={})).json()["replayed"]
+    purged = (await client.post(f"{PATH}/purge", json={"confirm": True})).json()["purged"]
+
+    assert ([letter["event_id"] for letter in listed], replayed, purged) == ([None, "usual"], 1, 1)
+
+
 async def test_rejects_bad_requests_and_reports_readiness(client, program):
     assert error_text(await client.post("/", content=b"{}"), 400)
     assert error_text(await client.post_event(DEAD_LETTER | {"content": b" " * 65537}), 413)

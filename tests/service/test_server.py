@@ -87,6 +87,14 @@ def test_draining_process_accepts_events_until_second_signal(start):
         process.end(seconds=10)
 
 
+@cases((200_000, 200), (300_000, 431))
+def test_brokers_port_has_room_for_percent_encoded_attributes(size, status, start):
+    with connect(start().address()) as connection:
+        connection.request("GET", "/healthz", headers={"ce-note": "x" * size})
+
+        assert connection.getresponse().status == status
+
+
 def test_closes_rejected_and_idle_connections(start):
     assert _KEEP_ALIVE_SECONDS > 90, "exceeds the limit of load balancers use them"
     address = start(linger=0.1, keep_alive=0.2).address()

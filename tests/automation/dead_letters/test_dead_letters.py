@@ -17,9 +17,9 @@ from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
 from automation.dead_letters.model import Visit, parse_dead_letter
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
-from automation.events.event_rules import MAX_ATTRIBUTES_BYTES
 from automation.events.http_binding import STRUCTURED
 from automation.events.parser import MUTATING_TYPES
+from automation.events.size_limits import MAX_STORED_ATTRIBUTES_BYTES
 from components.manifests.function import START_EVENT
 from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
@@ -65,7 +65,7 @@ def test_stores_any_body_with_valid_routing_key(body, content_type, type):
 @cases(
     *[(partial(binary, **{name: text}), name) for name in EVENT for text in (None, "")],
     *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
-    (partial(binary, subject="s" * MAX_ATTRIBUTES_BYTES), f"exceeds the limit of {MAX_ATTRIBUTES_BYTES}"),
+    (partial(binary, subject="s" * MAX_STORED_ATTRIBUTES_BYTES), "exceeds the limit of 81920"),
 )
 def test_rejects_invalid_or_oversized_event(make, said):
     with pytest.raises(InvalidEvent, match="invalid dead letter") as caught:

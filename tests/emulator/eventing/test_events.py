@@ -22,7 +22,7 @@ BATCH = {"Content-Type": "application/cloudevents-batch+json"}
 async def test_accepts_structured_and_batched_events(world):
     listener = await world.subscribe(parallelism=1)
     bodies = [
-        ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
+        ({"data": {"a": "ä"}}, '{"a":"ä"}'.encode()),
         ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
         ({"data": "text"}, b'"text"'),
         ({"data": "text", "datacontenttype": "Application/JSON ; charset=utf-8"}, b'"text"'),

@@ -21,7 +21,7 @@ func Handler(ctx context.Context, request Request) (any, error) {
 	case "bytes":
 		request.Data = []byte{0, 255}
 	case "large":
-		request.Data = strings.Repeat("x", 1<<23)
+		request.Data = strings.Repeat("x", 11<<20)
 	case "infinite":
 		request.Data = map[string]any{"total": math.Inf(1)}
 	}

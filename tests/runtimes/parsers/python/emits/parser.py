@@ -1,6 +1,6 @@
 """Emits the event that its data describes. With `returns`, it returns that value instead."""
 
-SPECIAL_DATA = {"bytes": b"\x00\xff", "large": "x" * 2**23, "infinite": {"total": float("inf")}}
+SPECIAL_DATA = {"bytes": b"\x00\xff", "large": "x" * 11 * 2**20, "infinite": {"total": float("inf")}}
 
 
 def handler(event, context):
