@@ -87,6 +87,7 @@ from automation.runs.pods import Peer
 from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
+from automation.runs.stopped_loops import StoppedLoops
 from automation.runs.store import Runs
 from automation.secret_changes import SecretChange
 from automation.secret_rotation import SecretRotation
@@ -216,8 +217,10 @@ class Automation:
             clock,
             system,
         )
+        self._stopped_loops = StoppedLoops(system)
+        on_loop = self._record_stopped_loop if settings.functions.loop_detection else None
         self.foreign_events = CustomEventRouter(
-            self.subscribers, senders, self.delayed_events, *event_ports, system
+            self.subscribers, senders, self.delayed_events, *event_ports, system, on_loop=on_loop
         )
         ports = deps.functions, deps.runs, deps.broker, settings, deps.objects
         self.durable_functions = durable = DurableFunctions(
@@ -514,6 +517,10 @@ class Automation:
         self.periodic_tasks.trigger(LOGS)
         entry = as_entry(invocation, response, self.deps.system.now())
         await self.runs.add(entry, None if invocation.is_bytes else direct_request(invocation, None).body)
+
+    def _record_stopped_loop(self, function: FunctionId, attributes: Mapping[str, str], reason: str) -> None:
+        if entry := self._stopped_loops.sample(function, attributes, reason):
+            self._run_in_background(self.runs.add(entry))
 
     async def probe_broker(self) -> str:
         """Send the Broker an event without subscribers. Return the error, or an empty string."""

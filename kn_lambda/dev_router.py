@@ -13,7 +13,9 @@ from http import HTTPStatus
 from typing import Any, Final
 from urllib.error import URLError
 
-from automation.calls.subscribers import HOPS, Subscribers, Subscription, next_hop
+from automation.calls.chains import CHAIN_ATTRIBUTES, extend_chain
+from automation.calls.loops import LoopStopped, check_loops
+from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.http_binding import HOLDS_EVENTS
@@ -24,7 +26,13 @@ from kn_lambda.output import Output, sanitize
 
 TENANT: Final = "dev"
 """The tenant of all local functions."""
-_INHERITED_ATTRIBUTES: Final = (HOPS, "causationid", "correlationid", "traceparent", "tracestate")
+_INHERITED_ATTRIBUTES: Final = (
+    *CHAIN_ATTRIBUTES,
+    "causationid",
+    "correlationid",
+    "traceparent",
+    "tracestate",
+)
 _MAX_CONCURRENT_DELIVERIES: Final = 20
 """Per function. Further events wait."""
 _RETRY_SECONDS: Final = 0.1
@@ -50,10 +58,10 @@ class Router:
         self._subscribers = Subscribers()
         self._lock = threading.Lock()
 
-    def subscribe(self, name: str, on: str) -> None:
-        """Replace a function's subscriptions, which are the JSON of `spec.on`."""
+    def subscribe(self, name: str, on: str, answers: str = "") -> None:
+        """Replace a function's subscriptions. The arguments are the JSON of `spec.on` and `spec.answers`."""
         with self._lock:
-            self._subscribers.put(FunctionId(TENANT, name), Subscription(on))
+            self._subscribers.put(FunctionId(TENANT, name), Subscription(on, answers))
 
     def publish(self, event: Mapping[str, Any], sender: str) -> list[str]:
         """Start to deliver a structured event, and return its subscribers. Raises InvalidEvent."""
@@ -66,13 +74,17 @@ class Router:
         self._output.info(
             sanitize(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")
         )
-        for function in functions:
+        texts = {name: str(value) for name, value in attributes.items()}
+        stopped = check_loops(texts, functions, self._subscribers.subscriptions).stopped
+        if stopped:
+            self._output.warn(LoopStopped(stopped).message)
+        for function in (function for function in functions if function not in stopped):
             try:
-                hops = next_hop(function, {"type": event["type"], HOPS: str(event.get(HOPS, ""))})
+                chain = extend_chain(function, texts)
             except InvalidEvent as error:
                 self._output.warn(error.message)
             else:
-                arguments = (function.parser_id, {**event, HOPS: hops})
+                arguments = (function.parser_id, {**event, **chain})
                 threading.Thread(target=self._deliver, args=arguments, daemon=True).start()
         return names
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 from dotenv import dotenv_values
 
 from automation.events.field_readers import Fields
-from automation.events.triggers import subscriptions
+from automation.events.triggers import returned_event_types, subscriptions
 from components import stages
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED
@@ -52,7 +52,8 @@ class FunctionRunner:
 
     def subscribe(self) -> None:
         """Register the valid entries of the function's `spec.on`. Raises CommandError."""
-        self.server.router.subscribe(self.name, subscriptions(Fields(self._read_spec(), [], "spec")))
+        spec = Fields(self._read_spec(), [], "spec")
+        self.server.router.subscribe(self.name, subscriptions(spec), returned_event_types(spec))
 
     def run(self) -> None:
         """Run until `is_stopping` is set. The function's process ends with the calling thread."""

@@ -29,6 +29,7 @@ NEW_STACK_QUOTAS: Final = {
 """Room for 15 functions and one Job with the default settings. Storage is 40% of the in-cluster volume."""
 NEW_STACK_DEFAULTS: Final = (
     ("eventingSharedTriggers", "true", "saves 20 dispatcher pods"),
+    ("functionLoopDetection", "true", "stops functions that trigger each other in a loop"),
     ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
     ("parserStartReply", "false", "saves deliveries for each invocation"),
     ("registryUnusedImageMinutes", "1440", "the in-cluster registry deletes unused images after a day"),

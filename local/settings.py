@@ -59,6 +59,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "PULUMI_BACKEND_URL": f"file://{addresses.data}/state",
         "PULUMI_CONFIG_PASSPHRASE": stack.PASSPHRASE,
         "PULUMI_ENGINE": stack.setting("engine"),
+        "FUNCTION_LOOP_DETECTION": stack.setting("functionLoopDetection"),
         "FUNCTION_SHARED_SOURCES": stack.setting("functionSharedSources"),
         "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
         "TENANT_ISOLATION": stack.setting("tenantIsolation"),

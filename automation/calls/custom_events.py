@@ -17,15 +17,17 @@ import contextlib
 import difflib
 import json
 import logging
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
+from automation.calls.chains import CHAIN_ATTRIBUTES
 from automation.calls.delayed_events import DelayedEvents
 from automation.calls.event_sources import EventSenders
 from automation.calls.function_events import CheckedEvent
+from automation.calls.loops import LoopCheck, LoopStopped, check_loops
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, start_events
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
@@ -88,7 +90,10 @@ class DeadLetterSink(Protocol):
 
 
 class CustomEventRouter:
-    """Forwards events to their subscribers. Use it from one event loop only."""
+    """Forwards events to their subscribers. Use it from one event loop only.
+
+    Loops are stopped only if there is an `on_loop`. It gets the function, the attributes and the reason.
+    """
 
     def __init__(
         self,
@@ -100,7 +105,10 @@ class CustomEventRouter:
         triggers: FunctionTriggers,
         dead_letters: DeadLetterSink | None = None,
         system: System = REAL,
+        *,
+        on_loop: Callable[[FunctionId, Mapping[str, str], str], None] | None = None,
     ) -> None:
+        self._on_loop = on_loop
         self._subscribers = subscribers
         self._senders = senders
         self._delayed = delayed
@@ -180,13 +188,26 @@ class CustomEventRouter:
 
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
-        functions = await self.subscribers_of(event.attributes)
+        subscribers = await self.subscribers_of(event.attributes)
+        attributes, stopped = self._check_loops(event.attributes, subscribers)
+        event = replace(event, attributes=attributes)
+        functions = [function for function in subscribers if function not in stopped]
         async with self._admit_returned_events(event, trace) as returned:
             if functions or returned:
                 await self._deliveries.run(
                     lambda: self._fan_out(event, functions, returned, trace), requester()
                 )
+        if stopped:  # The other subscribers have their events. The sender dead-letters this one.
+            raise LoopStopped(stopped)
         return functions
+
+    def _check_loops(self, attributes: Mapping[str, str], functions: Sequence[FunctionId]) -> LoopCheck:
+        if self._on_loop is None:
+            return LoopCheck(attributes, ())
+        check = check_loops(attributes, functions, self._subscribers.subscriptions)
+        for function in check.stopped:
+            self._on_loop(function, attributes, LoopStopped([function]).message)
+        return check
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
         """Return an event's subscribers for the consumer. Raises PlatformError."""
@@ -374,7 +395,7 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
         **({"datacontenttype": "application/json"} if "data" in event else {}),
     }
     explicit = {name: value for name, value in event.items() if value is not None}
-    inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
+    inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, *CHAIN_ATTRIBUTES, "causationid")}
     completed = {"specversion": "1.0", **defaults, **explicit, **inherited, **trace.attributes()}
     event_rules.check_deliverable(event_rules.check_attributes(completed.items()))
     if "data" in explicit:
@@ -415,6 +436,7 @@ def to_invocation(event: DeadLetter, meta: EventMeta) -> Invocation:
         invocation_id=derive_event_id(str(function), identifiers["source"], identifiers["id"], "invocation"),
         correlation_id=meta.correlation_id,
         metadata={**(metadata if isinstance(metadata, dict) else {}), "event": event_info},
+        chain={name: attributes[name] for name in CHAIN_ATTRIBUTES if name in attributes},
     )
 
 

@@ -190,6 +190,7 @@ def response_event(
         "time": now.isoformat(),
         "correlationid": invocation.correlation_id,
         "causationid": invocation.meta.id,
+        **invocation.chain,
     }
     ids = {
         "functionName": name,
@@ -199,7 +200,7 @@ def response_event(
     return ResponseEvent(
         status=status,
         headers={"content-type": "application/json", **to_binary_headers(attributes)},
-        body=json.dumps({**ids, **data}).encode(),
+        body=json.dumps({**ids, **data}, ensure_ascii=False).encode("utf-8", "backslashreplace"),
     )
 
 
@@ -283,6 +284,7 @@ def _structured(invocation: Invocation, /, *, data: JsonText | None, **attribute
     meta = invocation.meta
     document = {
         **attributes,
+        **invocation.chain,
         "time": meta.time.isoformat() if meta.time else None,
         "datacontenttype": "application/octet-stream" if invocation.is_bytes else "application/json",
         "correlationid": invocation.correlation_id,

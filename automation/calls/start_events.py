@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from automation.calls import subscribers as chains
+from automation.calls.chains import extend_chain
 from automation.dead_letters.model import DeadLetter
 from automation.errors import InvalidEvent
 from automation.events import event_rules
@@ -84,7 +84,7 @@ def _start_attributes(
 ) -> dict[str, str | None]:
     return {
         **{name: value for name, value in attributes.items() if name not in _CORE_ATTRIBUTES},
-        chains.HOPS: chains.next_hop(function, attributes),
+        **extend_chain(function, attributes),
         "id": start_event_id(function, attributes["source"], attributes["id"]),
         "type": START_EVENT,
         "source": start_source(function.third_party_id),

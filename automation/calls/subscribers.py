@@ -221,16 +221,12 @@ def _is_own_response(function: FunctionId, event: Attributes) -> bool:
     return bool(event["source"] == default_source(function))
 
 
-# Analyzes chains of functions that invoke each other: their routes, cycles and maximum length.
+# Analyzes chains of functions that invoke each other: their routes and cycles.
 #
 # The chains are derived from `spec.on` and `spec.answers`. Filters are evaluated for the type and for the
 # publisher's default source. Other attributes need an actual event. Only functions of the same tenant are
 # connected.
 
-HOPS: Final = "hops"
-"""Extension attribute with the number of chained invocations that led to this event."""
-MAX_HOPS: Final = 100
-"""Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
 _TYPO_SIMILARITY: Final = 0.9
 """High, because related types share a prefix, and events also come from outside."""
 _HTTP_RESPONSE_NOTICE: Final = "the response to an HTTP request is not published; publish events with `emit`"
@@ -399,18 +395,6 @@ def reject_cycle(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -
         for other in downstream:
             del others[other]  # one path to each function is enough
             paths.append((*path, other))
-
-
-def next_hop(function: FunctionId, attributes: Mapping[str, str]) -> str:
-    """Return the incremented hop count of an event. Raises InvalidEvent above MAX_HOPS."""
-    value = attributes.get(HOPS, "")
-    hops = int(value) if value.isascii() and value.isdecimal() and len(value) < 9 else 0
-    if hops >= MAX_HOPS:
-        raise InvalidEvent(
-            f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
-            f"{hops} invocations, which may be a loop"
-        )
-    return str(hops + 1)
 
 
 def _format_functions(functions: Iterable[FunctionId]) -> str:

@@ -1,13 +1,13 @@
 """Builds the start events of a custom event, from the control plane's routing decisions."""
 
 from collections.abc import Hashable, Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from automation import large_payloads
 from automation.calls import routing_decisions
+from automation.calls.chains import Chain
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
 from automation.calls.start_events import TraceContext, event_content, start_event_body
-from automation.calls.subscribers import HOPS, MAX_HOPS
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
 from automation.dead_letters.model import DeadLetter, Message, parse_dead_letter
@@ -16,8 +16,6 @@ from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
 from kn_common.state_storage.system import System
-
-_VALID_HOPS: Final = frozenset(("", *map(str, range(MAX_HOPS))))
 
 
 class RoutableEvent(NamedTuple):
@@ -73,7 +71,7 @@ def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | N
         event = parse_dead_letter(headers.items(), body)
     except InvalidEvent:
         return None
-    is_plain = HOLDS_EVENTS not in event.attributes and event.attributes.get(HOPS, "") in _VALID_HOPS
+    is_plain = HOLDS_EVENTS not in event.attributes and not Chain.of(event.attributes).may_be_loop
     return RoutableEvent(event, headers) if is_plain else None
 
 

@@ -125,6 +125,8 @@ class DurableFunctions:
             "metadata": metadata,
             "by": meta.sender.name if meta.sender else "",
         }
+        if invocation.chain and self._settings.functions.loop_detection:  # Otherwise a run ends its chain.
+            origin["chain"] = dict(invocation.chain)
         self.open_runs.require_capacity(invocation.function)
         execution = self.executions.start(run, {**self._function_origin(state), **origin})
         if execution.error == FUNCTION_DELETED:  # that run belonged to an earlier function with this name
@@ -391,6 +393,7 @@ class DurableFunctions:
             invocation_id=invocation,
             correlation_id=origin["correlation_id"],
             metadata=origin["metadata"],
+            chain=origin.get("chain", {}),
         )
 
 

@@ -502,6 +502,8 @@ class Invocation:
     """Metadata for the handler: `deadlineAt`, `retryCount` and the sender's own fields."""
     deadline: datetime.datetime | None = None
     """The `deadlineAt` time, after which the response is no longer needed. None if not provided."""
+    chain: Mapping[str, str] = field(default_factory=dict)
+    """The attributes of the event's chain, which a durable run passes on. See `automation.calls.chains`."""
 
 
 @dataclass(frozen=True, kw_only=True)

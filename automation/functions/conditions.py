@@ -28,6 +28,7 @@ class Reason(enum.StrEnum):
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"
+    LOOP_STOPPED = "LoopStopped"
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
     APPROVAL = "ApprovalNeeded"

@@ -6,6 +6,8 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+LOOP_STOPPED: Final = "LOOP_STOPPED"
+"""The error code of an event that was not delivered, because the function recurs too often in its chain."""
 _DAY: Final = datetime.timedelta(days=1)
 
 
@@ -108,7 +110,13 @@ def may_recur(run: Mapping[str, Any], serving: Container[int], now: datetime.dat
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
         and (run["revision"] is None or run["revision"] in serving)
         and not was_rejected(run)
+        and not is_stopped_loop(run)
     )
+
+
+def is_stopped_loop(run: Mapping[str, Any]) -> bool:
+    """Return whether a run's event never reached the function, because it belongs to a loop."""
+    return (run["error"] or {}).get("code") == LOOP_STOPPED
 
 
 def message_of(run: Mapping[str, Any]) -> str:

@@ -308,6 +308,7 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
         remedies = trigger_remedies(observed.undelivered, check)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _failed_invocation_conditions(description, observed)
+    yield from _loop_conditions(description, observed)
     if observed.failures_error:
         yield Condition(
             reason=Reason.FAILURES_UNKNOWN,
@@ -426,6 +427,32 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
         remedies = (*rollback_remedies(description), view_last)
         condition = replace(condition, note=f"{evidence} {condition.note}".rstrip(), remedies=remedies)
     yield condition
+
+
+def _loop_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+    """Report a loop that was stopped since the function last changed, because a change may have ended it."""
+    stopped = [
+        run
+        for run in observed.failed
+        if failure_groups.is_stopped_loop(run)
+        and run["state"] == "failed"
+        and run["ended_at"] > (description["desired_at"] or "")
+    ]
+    if not stopped:
+        return
+    run_id = stopped[0]["id"]
+    show = f"runs show {run_id[: texts.SHORT_RUN_ID_LENGTH]}"
+    yield Condition(
+        reason=Reason.LOOP_STOPPED,
+        title="A loop of events was stopped",
+        cause="the function's own events triggered it again too often",
+        note="The stopped events are dead letters. If the handler ends the loop, set spec.answers.mayCircle.",
+        since=stopped[-1]["ended_at"],
+        remedies=(
+            Remedy(label="View a stopped event", command=show, page=f"runs/{run_id}"),
+            edit_code_remedy(description),
+        ),
+    )
 
 
 def _decision_conditions(description: Json, observed: Observed) -> Iterator[Condition]:

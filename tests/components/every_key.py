@@ -75,6 +75,7 @@ TABLE = {
     "functionPrometheusUri": ("", "http://prometheus.monitoring.svc:9090"),
     "functionClientAddressHeader": ("", "X-Real-IP"),
     "functionLongHosts": ("", "keep"),
+    "functionLoopDetection": (False, "true"),
     "functionPublicInstances": ("", "20,acme=200"),
     "functionRolloutFailurePercent": (None, "5"),
     "functionRolloutMinCalls": (None, "50"),

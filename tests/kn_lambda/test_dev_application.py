@@ -203,6 +203,9 @@ def test_stops_loops_and_rejects_invalid_requests(start):
     assert publish(type="ping", hops="97")[0] == 202
     dev.expect("follows a chain of 100 invocations")
     assert dev.text.count("ping from a triggers a") == 3
+    assert publish(type="ping")[0] == 202
+    dev.expect("dev/a was not invoked: it has run 8 times")
+    assert dev.text.count("ping from a triggers a") == 3 + 8
     assert publish(type="io.knative.lambda.command.service.delete") == (400, containing("only custom events"))
     assert publish(type="ping", order_id="17") == (400, containing("not a valid attribute name"))
     assert publish("text/plain", type="ping") == (400, containing("unsupported content type"))

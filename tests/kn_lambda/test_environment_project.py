@@ -141,6 +141,7 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
     assert new == {
         **shipped,
         "knative-lambda:eventingSharedTriggers": "true",
+        "knative-lambda:functionLoopDetection": "true",
         "knative-lambda:knativeEventingMinimal": "true",
         "knative-lambda:parserStartReply": "false",
         "knative-lambda:registryUnusedImageMinutes": "1440",

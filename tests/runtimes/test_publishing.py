@@ -17,7 +17,9 @@ from tests.waiting import eventually
 
 PAID = {"type": "order.paid", "data": {"order": "né"}}
 CAUSE = {"ce_hops": "3", "ce_correlationid": "c-1", "traceparent": TRACEPARENT, "tracestate": "a=1"}
+CAUSE |= {"ce_lambdachain": "a.b.c"}
 INHERITED = {"hops": "3", "correlationid": "c-1", "causationid": "e-1", "traceparent": TRACEPARENT}
+INHERITED |= {"lambdachain": "a.b.c"}
 PYTHON = """
 import os, wsgiref.simple_server
 from kn_lambda import emit, emit_async
@@ -82,13 +84,14 @@ def function(common, server):
 
 
 def test_emitted_event_equals_returned_event(function, server):
-    attributes = {"subject": "17", "vip": "yes", "hops": "0", "causationid": "forged"}
+    attributes = {"subject": "17", "vip": "yes", "hops": "0", "lambdachain": "x", "causationid": "forged"}
     assert function.send(PAID | {"attributes": attributes}, **CAUSE).result == "emitted"
     reply = function.send({"returns": {"specversion": "1.0", **PAID, **attributes}}, **CAUSE)
     trace = TraceContext(correlation_id="c-1", traceparent=TRACEPARENT, tracestate="a=1")
     (message,) = returned_events(parse_dead_letter(reply.headers.items(), reply.body), trace)
     (emitted,), returned = server.events, json.loads(message.body)
     assert emitted["id"] != returned["id"]
+    assert emitted.items() >= INHERITED.items()
     assert len(emitted["time"]) == len(returned["time"])
     set_by_control_plane = {"thirdpartyid": "acme"}
     assert emitted | set_by_control_plane | {"id": "", "time": ""} == returned | {"id": "", "time": ""}
@@ -106,7 +109,7 @@ def test_data_can_be_binary_or_absent_and_id_can_be_chosen(function, server):
     ("data", "message"),
     [
         ({"type": ""}, "it must be a string such as"),
-        ({"type": "a", "special": "large"}, "but at most 8372224 are allowed"),
+        ({"type": "a", "special": "large"}, "but at most 10551296 are allowed"),
         ({"type": "a", "special": "infinite"}, "total"),
     ],
 )

@@ -277,7 +277,7 @@ async def test_returns_503_while_sink_is_unavailable(sink, serve, nobody):
 async def test_consumer_builds_the_same_start_event_as_the_service(world, mode):
     consumer, sent = (
         client_of(world, {}),
-        mode(**INVOICE, correlationid="order-17", traceparent=TRACE, hops="3"),
+        mode(**INVOICE, correlationid="order-17", traceparent=TRACE, hops="3", lambdachain="a.b.c"),
     )
     await consumer.post_event(sent, CUSTOM_EVENTS_PATH)
     (published,), world.starts.sent = world.starts.sent, []

@@ -72,7 +72,8 @@ func (c *invocation) eventFields(eventType string, data any, attributes []string
 		fields["datacontenttype"], fields["data"] = jsonData, data
 	}
 	inherited := []string{
-		"correlationid", c.correlationID, "causationid", c.event.attribute("id"), "hops", c.event.attribute("hops"),
+		"correlationid", c.correlationID, "causationid", c.event.attribute("id"),
+		"hops", c.event.attribute("hops"), "lambdachain", c.event.attribute("lambdachain"),
 		"traceparent", c.trace.traceparent, "tracestate", c.trace.tracestate, "specversion", "1.0", "type", eventType,
 	}
 	for pair := range slices.Chunk(slices.Concat(attributes, inherited), 2) {

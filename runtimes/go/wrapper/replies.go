@@ -161,7 +161,10 @@ func (r *response) setAttributes(c *invocation, kind string) {
 		r.set("Ce-Tracestate", quote(c.trace.tracestate))
 	}
 	if hops := c.event.attribute("hops"); hops != "" {
-		r.set("Ce-Hops", quote(hops)) // the hop count stops loops between functions
+		r.set("Ce-Hops", quote(hops)) // the platform stops loops by this header and the next
+	}
+	if chain := c.event.attribute("lambdachain"); chain != "" {
+		r.set("Ce-Lambdachain", quote(chain))
 	}
 	if c.settings.thirdPartyID != "" {
 		r.set("Ce-Thirdpartyid", quote(c.settings.thirdPartyID))

@@ -44,7 +44,8 @@ class Context {
   /** Return the attributes that link a published event to this invocation, and the signal. For the wrapper only. */
   emitOptions() {
     const { correlationId: correlationid, event, trace: { traceparent, tracestate } } = this;
-    const attributes = { correlationid, causationid: event.id, hops: event.extensions.hops, traceparent, tracestate };
+    const { hops, lambdachain } = event.extensions;
+    const attributes = { correlationid, causationid: event.id, hops, lambdachain, traceparent, tracestate };
     return { inherited: Object.fromEntries(Object.entries(attributes).filter(([, value]) => value)), signal: this.signal };
   }
 

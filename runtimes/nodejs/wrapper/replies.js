@@ -78,8 +78,9 @@ function headersOf(context, kind, status) {
     headers.push('ce-traceparent', context.trace.traceparent, 'X-Trace-ID', context.trace.traceId);
   }
   if (context.trace.tracestate) headers.push('ce-tracestate', quote(context.trace.tracestate));
-  const { hops } = context.event.extensions;
-  if (hops) headers.push('ce-hops', quote(hops)); // the hop count stops loops between functions
+  const { hops, lambdachain } = context.event.extensions; // the platform stops loops by these
+  if (hops) headers.push('ce-hops', quote(hops));
+  if (lambdachain) headers.push('ce-lambdachain', quote(lambdachain));
   if (context.thirdPartyId) headers.push('ce-thirdpartyid', quote(context.thirdPartyId));
   if (status === 503) headers.push('Retry-After', '1');
   return headers;

@@ -11,7 +11,7 @@ from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .events import Envelope
+from .events import CHAIN_ATTRIBUTES, Envelope
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ class Context:
         attributes = {
             "correlationid": self.correlation_id,
             "causationid": self.event.id,
-            "hops": self.event.extensions.get("hops"),
+            **{name: self.event.extensions.get(name) for name in CHAIN_ATTRIBUTES},
             "traceparent": self.trace.traceparent,
             "tracestate": self.trace.tracestate,
         }

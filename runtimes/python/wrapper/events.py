@@ -24,6 +24,8 @@ DIRECT_TYPE = "io.knative.lambda.invoke.sync"
 DIRECT_SOURCE = "io.knative.lambda/direct"
 INVOKE_PREFIX = "io.knative.lambda.invoke."
 START_TYPE = "network.notifi.lambda.parser.start"
+CHAIN_ATTRIBUTES = ("hops", "lambdachain")
+"""The extensions that responses and published events inherit, so that the platform can stop loops."""
 
 _REQUIRED = ("specversion", "id", "source", "type")
 CORE_ATTRIBUTES = frozenset((*_REQUIRED, "subject", "time", "data", "datacontenttype", "dataschema"))

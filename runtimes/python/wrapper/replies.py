@@ -9,7 +9,7 @@ from typing import Any
 
 from .call_failures import Failure, Outcome
 from .context import Context, new_id
-from .events import DIRECT_TYPE
+from .events import CHAIN_ATTRIBUTES, DIRECT_TYPE
 from .http11 import Response
 
 RESPONSE_PREFIX = "io.knative.lambda.response."
@@ -101,9 +101,9 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
         f"ce-causationid: {quote(context.event.id)}",
         f"X-Correlation-ID: {correlation}",
     )
-    # The platform uses the hop count to break loops between functions.
-    if hops := context.event.extensions.get("hops"):
-        headers += (f"ce-hops: {quote(hops)}",)
+    for name in CHAIN_ATTRIBUTES:
+        if value := context.event.extensions.get(name):
+            headers += (f"ce-{name}: {quote(value)}",)
     if trace.traceparent:
         headers += (f"ce-traceparent: {trace.traceparent}", f"X-Trace-ID: {trace.trace_id}")
     if trace.tracestate:

@@ -1,0 +1,83 @@
+"""Tracks the chain of invocations that led to an event, so that a loop can be stopped. Pure.
+
+Each start event extends the chain, and the runtime wrappers copy it to the events that the handler emits or
+returns. `hops` has its length. `lambdachain` has a short hash of each function in it.
+
+The wrappers of earlier releases copy only `hops`. Once a chain is known to have lost `lambdachain`, the
+hashes therefore travel in `hops`, after the number and a colon.
+"""
+
+import functools
+import hashlib
+from collections.abc import Container, Mapping
+from itertools import takewhile
+from typing import Final, NamedTuple, Self
+
+from automation.errors import InvalidEvent
+from automation.events.model import FunctionId
+
+HOPS: Final = "hops"
+CHAIN: Final = "lambdachain"
+CHAIN_ATTRIBUTES: Final = (HOPS, CHAIN)
+
+MAX_HOPS: Final = 100
+"""Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
+MAX_RECURRENCES: Final = 8
+"""How often one function may run in a chain. If it publishes two events each time, it runs 255 times."""
+_SHORT_HOPS: Final = 3
+"""Shorter chains are never inspected, so most events of earlier images keep a plain number in `hops`."""
+
+
+class Chain(NamedTuple):
+    """The invocations that led to an event."""
+
+    hops: int
+    links: tuple[str, ...]
+    """The `link_of` each invoked function, oldest first. Earlier images may have lost the first ones."""
+    is_in_hops: bool
+    """Whether the links travel in `hops`."""
+
+    @classmethod
+    def of(cls, attributes: Mapping[str, str]) -> Self:
+        """Read an event's chain. An invalid number counts as 0."""
+        number, colon, links = attributes.get(HOPS, "").partition(":")
+        hops = int(number) if number.isascii() and number.isdecimal() and len(number) < 9 else 0
+        links = links if colon else attributes.get(CHAIN, "")
+        return cls(hops, tuple(links.split(".")[-MAX_HOPS:]) if links else (), bool(colon))
+
+    @property
+    def has_lost_links(self) -> bool:
+        """Whether an image of an earlier release has dropped `lambdachain`."""
+        return self.hops >= _SHORT_HOPS and not self.links
+
+    @property
+    def may_be_loop(self) -> bool:
+        """Whether the control plane must inspect the chain. The consumer extends all others itself."""
+        return self.hops >= MAX_HOPS or self.has_lost_links or len(set(self.links)) < len(self.links)
+
+    def count(self, function: FunctionId, allowed_links: Container[str] = ()) -> int:
+        """Return how often a function has run since the chain last passed one that allows loops."""
+        recent = takewhile(lambda link: link not in allowed_links, reversed(self.links))
+        return [*recent].count(link_of(function))
+
+    def attributes(self) -> dict[str, str]:
+        """Return the attributes that carry the chain."""
+        links = ".".join(self.links)
+        return {HOPS: f"{self.hops}:{links}"} if self.is_in_hops else {HOPS: str(self.hops), CHAIN: links}
+
+
+@functools.lru_cache(maxsize=10_000)
+def link_of(function: FunctionId) -> str:
+    """Return what stands for a function in a chain."""
+    return hashlib.sha256(str(function).encode(errors="replace")).hexdigest()[:8]
+
+
+def extend_chain(function: FunctionId, attributes: Mapping[str, str]) -> dict[str, str]:
+    """Return the chain's attributes for an event's delivery to a function. Raises InvalidEvent."""
+    chain = Chain.of(attributes)
+    if chain.hops >= MAX_HOPS:
+        raise InvalidEvent(
+            f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
+            f"{chain.hops} invocations, which may be a loop"
+        )
+    return Chain(chain.hops + 1, (*chain.links, link_of(function)), chain.is_in_hops).attributes()

@@ -1,0 +1,138 @@
+"""Tests that loops of events end, in both delivery modes and with the images of earlier releases."""
+
+import itertools
+import json
+from collections import Counter
+
+import pytest
+
+from automation.calls.chains import CHAIN, CHAIN_ATTRIBUTES, HOPS
+from automation.calls.subscribers import Subscription
+from automation.consumer.subscriptions import Subscriptions, parse_routable
+from automation.events.model import FunctionId
+from components.settings.functions import FunctionSettings
+from kn_common.state_storage.system import REAL
+from tests.automation.tables import cases
+from tests.service.durable_helpers import REFUNDS, deploy_refunds
+from tests.service.messages import CALL, binary
+from tests.service.rest_harness import client_of
+from tests.waiting import eventually_async
+
+DETECTS = {"functions": FunctionSettings(loop_detection=True)}
+OLD_IMAGE = (HOPS,)
+
+
+class Application:
+    """Functions that subscribe to the type with their name, and emit the types in `emits`."""
+
+    def __init__(self, world, emits, *, may_circle="", copied=CHAIN_ATTRIBUTES, has_consumer=False):
+        self.world, self.emits, self.copied, self.has_consumer = world, emits, copied, has_consumer
+        self.invocations, self.errors, self.hops = Counter(), [], set()
+        for name in emits:
+            answers = json.dumps({"types": ["any"], "mayCircle": name in may_circle})
+            self.subscribe(name, name, answers)
+
+    def subscribe(self, name, event_type, answers=""):
+        subscription = Subscription(json.dumps([{"type": event_type}]), answers)
+        self.world.automation.subscribers.put(FunctionId("tp1", name), subscription)
+
+    async def run(self, first):
+        pending, ids = [(first, {})], map(str, itertools.count())
+        for event_type, chain in pending:
+            for start in await self.route(binary(event_type, id=next(ids), thirdpartyid="tp1", **chain)):
+                self.invocations[start["subject"]] += 1
+                self.hops.add(start[HOPS])
+                copied = {name: start[name] for name in self.copied if name in start}
+                pending += [(emitted, copied) for emitted in self.emits.get(start["subject"], "")]
+        return self.invocations
+
+    async def route(self, event):
+        routable = parse_routable(event["headers"], event["content"]) if self.has_consumer else None
+        if routable:
+            functions = self.world.automation.subscribers.matching(routable.event.attributes)
+            starts = Subscriptions(REAL).start_messages(routable, functions)
+            return [json.loads(start.body) for start in starts]
+        response = await client_of(self.world, {}).post_event(event, "/foreign-events")
+        if response.status_code != 202:
+            self.errors.append((response.status_code, response.json()["error"]))
+        starts, self.world.starts.sent = self.world.starts.sent, []
+        return starts
+
+
+@pytest.mark.parametrize("has_consumer", [False, True])
+@cases(
+    branching=({"a": "aa"}, {}, {"a": 255}, "tp1/a was not invoked: it has run 8 times"),
+    two_functions=({"a": "b", "b": "a"}, {}, {"a": 8, "b": 8}, "tp1/a was not invoked: it has run 8 times"),
+    old_image=({"a": "a"}, {"copied": OLD_IMAGE}, {"a": 11}, "it has run 8 times"),
+    old_images=({"a": "b", "b": "a"}, {"copied": OLD_IMAGE}, {"a": 10, "b": 9}, "it has run 8 times"),
+    allowed=({"a": "b", "b": "a"}, {"may_circle": "b"}, {"a": 50, "b": 50}, "a chain of 100 invocations"),
+    allowed_old=({"a": "a"}, {"may_circle": "a", "copied": OLD_IMAGE}, {"a": 100}, "a chain of 100"),
+    behind_an_allowed_one=({"a": "b", "b": "b"}, {"may_circle": "a"}, {"a": 1, "b": 8}, "tp1/b was not"),
+)
+async def test_loop_ends(emits, options, invocations, reason, make, has_consumer):
+    application = Application(make(settings=DETECTS), emits, has_consumer=has_consumer, **options)
+
+    assert await application.run("a") == invocations
+    assert {(status, reason in error) for status, error in application.errors} == {(400, True)}
+
+
+@cases((CHAIN_ATTRIBUTES,), (OLD_IMAGE,))
+async def test_long_pipeline_is_no_loop(copied, make):
+    names = "abcdefghijklmnopqrst"
+    application = Application(
+        make(settings=DETECTS), dict(zip(names, [*names[1:], ""], strict=True)), copied=copied
+    )
+
+    assert (await application.run("a"), application.errors) == (Counter(names), [])
+
+
+@cases((CHAIN_ATTRIBUTES,), (OLD_IMAGE,))
+async def test_existing_stack_limits_only_the_depth(copied, make):
+    application = Application(make(), {"a": "a"}, copied=copied)
+
+    assert await application.run("a") == {"a": 100}
+    assert application.hops == {str(number) for number in range(1, 101)}
+
+
+async def test_other_subscribers_get_the_stopped_event(make):
+    application = Application(make(settings=DETECTS), {"a": "a"})
+    application.subscribe("audit", "a")
+
+    assert await application.run("a") == {"a": 8, "audit": 9}
+
+
+async def test_status_reports_the_loop_until_the_next_deployment(make):
+    world = make(settings=DETECTS)
+    await world.deploy()
+    world.ready()
+    client = client_of(world)
+
+    async def conditions():
+        return (await client.json("/functions/tp1/p1"))["status"]["conditions"]
+
+    await Application(world, {"p1": ["p1"]}).run("p1")
+
+    (condition,) = await eventually_async(conditions)
+    assert (condition["reason"], condition["title"]) == ("LoopStopped", "A loop of events was stopped")
+    (listed,) = (await client.json("/functions"))["functions"]
+    assert listed["status"]["conditions"] == [condition]
+    run = await client.json(f"/{condition['remedies'][0]['page']}")
+    assert "mayCircle" in run["error"]["message"]
+
+    world.clock.now = REAL.now()
+    world.put(b"def handler(event):\n    return 2\n")
+    await world.deploy()
+    assert "LoopStopped" not in [condition["reason"] for condition in await conditions()]
+
+
+@cases((DETECTS, {HOPS: "2", CHAIN: "a.b"}), ({}, {}))
+async def test_durable_run_continues_the_chain(settings, expected, make):
+    world, requests = make(settings=settings), []
+    handler = await deploy_refunds(world)
+    world.functions.call = lambda *args: requests.append(json.loads(args[1].body)) or handler.call(*args)
+    start = binary(CALL, source="network.notifi.shop", subject=REFUNDS.parser_id, hops="2", lambdachain="a.b")
+
+    await client_of(world, {}).post_event(start, "/start-events")
+
+    request = (await eventually_async(lambda: requests))[0]
+    assert {name: request[name] for name in CHAIN_ATTRIBUTES if name in request} == expected
