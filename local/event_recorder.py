@@ -18,9 +18,11 @@ from aiohttp import web
 
 from local.client import TRIGGERS, Client, ClientError
 from local.emulator.addresses import BROKER, NAMESPACE
-from local.emulator.http_server import HttpServer
+from local.emulator.http_server import HEADER_LIMITS, HttpServer, read_at_most
 
 _MAX_EVENTS = 1000
+_MAX_DATA_BYTES = 1 << 20
+"""A larger event is recorded without its data. Rejecting it would make it a dead letter."""
 _LABEL = "local/event-recorder"
 
 
@@ -45,7 +47,7 @@ class EventRecorder:
         self._name = f"event-recorder-{os.getpid()}"
         self._events: deque[RecordedEvent] = deque(maxlen=_MAX_EVENTS)
         self._arrived = asyncio.Condition()
-        self._server = HttpServer(self._handle_event)
+        self._server = HttpServer(self._handle_event, **HEADER_LIMITS)
 
     @staticmethod
     async def remove_stale_triggers(client: Client) -> None:
@@ -99,7 +101,8 @@ class EventRecorder:
             for name, value in request.headers.items()
             if name.lower().startswith("ce-")
         }
-        body = await request.read()
+        body = await read_at_most(request.content, _MAX_DATA_BYTES) or b""
+        await request.release()
         try:
             data = json.loads(body) if body else None
         except ValueError:

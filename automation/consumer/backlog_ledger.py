@@ -4,8 +4,8 @@ from collections import deque
 from dataclasses import dataclass
 from typing import Final
 
-from automation.consumer.amqp_frames import MAX_MESSAGE_BYTES
 from automation.consumer.backlogs import Backlog
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 _FULL_SHARE: Final = 0.8
 """The share of its limit at which a backlog is full."""

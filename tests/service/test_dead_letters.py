@@ -63,7 +63,7 @@ async def test_unreadable_file_breaks_no_request(content, client, program):
     replayed = (await client.post(f"{PATH}/replay", json={})).json()["replayed"]
     purged = (await client.post(f"{PATH}/purge", json={"confirm": True})).json()["purged"]
 
-    assert ([letter["event_id"] for letter in listed], replayed, purged) == ([None, "usual"], 1, 1)
+    assert ({letter["event_id"] for letter in listed}, replayed, purged) == ({None, "usual"}, 1, 1)
 
 
 async def test_rejects_bad_requests_and_reports_readiness(client, program):

@@ -215,7 +215,7 @@ def test_stack_file_requires_aws_account(name):
 def test_local_stack_shares_all_sources():
     config = yaml.safe_load((STACKS / "Pulumi.local.yaml").read_text())["config"]
     assert settings_from_config(config) == parse(
-        environment="local", awsAccountId="", functionSharedSources="*"
+        environment="local", awsAccountId="", functionLoopDetection="true", functionSharedSources="*"
     )
 
 

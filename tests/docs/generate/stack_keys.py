@@ -103,7 +103,7 @@ SECTIONS = (
         "gate|drift",
         "See [Approvals](../guides/approvals.md) for examples.",
     ),
-    Section("Functions", "function(Architecture|Image|Durable|Own|Connections|Https|Shared)"),
+    Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
     Section("Invocation history and function logs", "function(Calls|Loki)"),
