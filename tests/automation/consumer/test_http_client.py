@@ -111,7 +111,7 @@ async def test_rejects_invalid_header_name(nobody):
 
 
 async def test_large_responses_of_one_tenant_are_read_in_turns():
-    size = http_client.MAX_BODY_BYTES * 3 // 5
+    size = http_client.MAX_BODY_BYTES * 4 // 5
     head, client, may_finish = (
         f"HTTP/1.1 200 OK\r\ncontent-length: {size}\r\n\r\n",
         HttpClient(),
