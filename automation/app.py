@@ -35,7 +35,7 @@ from automation.dependencies import Dependencies
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
-from automation.errors import DependencyUnavailable, PlatformError
+from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.event_queues import EventQueues, Stats
 from automation.events.field_readers import tenant_of
 from automation.events.model import (
@@ -528,7 +528,7 @@ class Automation:
             await self._readers.run(
                 lambda: self.deps.broker.send(cloudevents.probe_event(self.deps.system)), requester()
             )
-        except (DependencyUnavailable, EventRejected) as error:
+        except (BacklogFull, DependencyUnavailable, EventRejected) as error:
             return str(error)
         return ""
 

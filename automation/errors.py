@@ -165,6 +165,15 @@ class Saturated(PlatformError):
     retry_after = 5.0
 
 
+class BacklogFull(Saturated):
+    """Too many events are waiting for the event's receiver."""
+
+    def __init__(self, retry_after: float | None = None) -> None:
+        super().__init__("too many events are waiting for the receiver of this event; retry later")
+        if retry_after:
+            self.retry_after = retry_after  # type: ignore[misc] # of this one, not of its class
+
+
 class DependencyUnavailable(PlatformError):
     """Storage, the API server or the state backend failed."""
 

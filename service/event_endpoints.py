@@ -41,7 +41,7 @@ from service.cloudevents import STRUCTURED_HEADERS
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, MethodNotAllowed
 from service.logs import fields
-from service.rejected_events import RejectedEvents
+from service.rejected_events import RejectedEvents, is_from_broker
 from service.request_body import linger, too_large_error
 from service.rest.parameters import function_from_path
 from service.route_policy import BROKER_ONLY, Port
@@ -71,8 +71,8 @@ class UnsubscribedEventMiddleware:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Acknowledge an event that has no subscribers, or pass the request to the application."""
-        is_from_broker = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
-        if not is_from_broker or not self._has_no_subscribers(scope):
+        is_delivery = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
+        if not is_delivery or not self._has_no_subscribers(scope):
             await self._app(scope, receive, send)
             return
         is_read = await linger(receive)
@@ -126,6 +126,7 @@ class EventEndpoints:
             await asyncio.to_thread(self._authenticator.admit, request, body)
         else:
             self._authenticator.admit(request, body)
+        request.state.context.is_from_broker = is_from_broker(request) and not request.state.context.message_id
         async with self._rejected.dead_letter_on_error(request, body):
             response = await self._service.cloud_events.handle(
                 request.headers.items(), body, request.state.context

@@ -7,6 +7,7 @@ import math
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 from automation import large_payloads
 from automation.app import Automation
@@ -50,6 +51,12 @@ from service.rate_limits import RateLimited, RateLimits
 from service.request_context import RequestContext
 from service.settings import AppSettings
 from service.tenant_events import restrict_event
+
+_CONTEXT_FIELDS: Final = (
+    *("traceparent", "batch", "position", "message_id"),
+    *("is_nested", "is_from_broker", "is_verified_result"),
+)
+"""The fields of an event's metadata that come from its request."""
 
 logger = logging.getLogger(__name__)
 
@@ -187,10 +194,7 @@ class CloudEventHandler:
         if isinstance(incoming.event, InvalidEvent):
             raise incoming.event
         event, meta = incoming.event, incoming.event.meta
-        overrides = {
-            name: getattr(context, name)
-            for name in ("traceparent", "batch", "position", "is_nested", "is_verified_result", "message_id")
-        }
+        overrides = {name: getattr(context, name) for name in _CONTEXT_FIELDS}
         if any(getattr(meta, name) != value for name, value in overrides.items()):
             meta = replace(meta, **overrides)
             event = replace(event, meta=meta)

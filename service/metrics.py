@@ -12,7 +12,7 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter
 
-from automation.errors import DependencyUnavailable, Fault, PlatformError, Saturated
+from automation.errors import BacklogFull, DependencyUnavailable, Fault, PlatformError, Saturated
 from automation.event_queues import Stats
 from automation.events.model import (
     BuildComplete,
@@ -176,7 +176,7 @@ class Metrics(RequestMetrics):
         try:
             yield
             outcome = "success"
-        except RateLimited:
+        except (RateLimited, BacklogFull):
             outcome = "limited"
             raise
         except PlatformError as error:

@@ -39,6 +39,13 @@ _MAX_CONCURRENT: Final = 4
 logger = logging.getLogger(__name__)
 
 
+def is_from_broker(request: Request) -> bool:
+    """Return whether an admitted request came through a route of the Broker, and has no token."""
+    context = request.state.context
+    has_credentials = context.reads or context.tenant
+    return request.scope["route_policy"].requirement == BROKER_ONLY and not has_credentials
+
+
 class RejectedEvents:
     """Posts rejected events to the dead-letter sink, if its URL is configured."""
 
@@ -67,10 +74,7 @@ class RejectedEvents:
         see the error themselves, and a replay could process what they have no permission to send. Raises
         DependencyUnavailable.
         """
-        context = request.state.context
-        has_credentials = context.reads or context.tenant
-        is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY and not has_credentials
-        if not (self._sink and is_from_broker) or is_retryable_status(status):
+        if not (self._sink and is_from_broker(request)) or is_retryable_status(status):
             return
         try:
             error_attributes = failure_attributes(status, receiver, response)

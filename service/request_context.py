@@ -43,6 +43,8 @@ class RequestContext:
     """Index of the event in its batch."""
     is_nested: bool = False
     """Whether a function sent the request to invoke another function."""
+    is_from_broker: bool = False
+    """Whether the Broker delivered the request's event."""
     is_verified_result: bool = False
     """See EventMeta."""
     sender: Sender | None = None

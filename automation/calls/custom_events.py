@@ -277,14 +277,14 @@ class CustomEventRouter:
         attributes = {**event.attributes, **trace.attributes()}
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
-        message = structured({**attributes, "data": event.payload})
+        message = structured({**attributes, "data": event.payload}, has_sender=not meta.is_from_broker)
         await self._deliveries.run(lambda: self._publish(message), requester())
 
     async def publish_checked(self, event: CheckedEvent) -> None:
         """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
         headers = dict(event.headers)
         content_type = headers.pop("content-type", _JSON)
-        message = Message(body=event.body, content_type=content_type, headers=headers)
+        message = Message(body=event.body, content_type=content_type, headers=headers, has_sender=True)
         await self._deliveries.run(lambda: self._publish(message), requester())
 
     def _publish(self, message: Message) -> None:

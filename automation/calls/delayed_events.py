@@ -17,6 +17,7 @@ from itertools import islice
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
+from automation.errors import BacklogFull
 from automation.events.http_binding import STRUCTURED
 from automation.outbox.cloudevents import Message
 from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLease
@@ -62,6 +63,8 @@ class _Batch:
     keys: list[str]
     """The objects that hold the events. Empty once they are deleted."""
     unsent: deque[bytes]
+    paused_until: float = 0.0
+    """The monotonic time until which a receiver's backlog is taken to be full."""
 
 
 class DelayedEvents:
@@ -133,9 +136,10 @@ class DelayedEvents:
                 batch = self._batches[tenant_id] = await self._threads.run(
                     partial(self._load, tenant_id), tenant
                 )
+            if self._system.monotonic() < batch.paused_until:
+                return 0
             count = self._allowance(tenant_id, min(len(batch.unsent), _BATCH_EVENTS // 2), leaves_room=True)
-            await self._threads.run(partial(self._send, batch, count, send), tenant)
-            return count
+            return await self._threads.run(partial(self._send, batch, count, send), tenant)
         return 0
 
     def _store(self, tenant_id: str, events: Sequence[Message]) -> None:
@@ -165,14 +169,19 @@ class DelayedEvents:
                         return batch
         return batch
 
-    def _send(self, batch: _Batch, count: int, send: Callable[[Message], None]) -> None:
-        for _ in range(count):
-            send(Message(body=batch.unsent[0], content_type=STRUCTURED))
+    def _send(self, batch: _Batch, count: int, send: Callable[[Message], None]) -> int:
+        for sent in range(count):
+            try:
+                send(Message(body=batch.unsent[0], content_type=STRUCTURED, has_sender=True))
+            except BacklogFull as error:  # The events are stored, so they wait here instead of overflowing.
+                batch.paused_until = self._system.monotonic() + (error.retry_after or 0)
+                return sent
             batch.unsent.popleft()
         if not batch.unsent:
             with self._system.executor(_THREADS, TASK) as pool:
                 list(pool.map(self._objects.delete, batch.keys))
             batch.keys.clear()
+        return count
 
 
 def discard(objects: ObjectStore, tenant_id: str) -> None:

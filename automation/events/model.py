@@ -251,6 +251,8 @@ class EventMeta:
     """Index of the event in its batch."""
     is_nested: bool = field(default=False, compare=False, repr=False)
     """Whether a function sent it to invoke another function."""
+    is_from_broker: bool = field(default=False, compare=False, repr=False)
+    """Whether the Broker delivered it. Its sender has then been told that it was accepted."""
     is_verified_result: bool = field(default=False, compare=False, repr=False)
     """Whether it is a build result with its build's credential, or one that the control plane vouches for."""
     sender: Sender | None = None

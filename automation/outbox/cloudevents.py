@@ -247,11 +247,13 @@ class Message:
     content_type: str
     headers: Mapping[str, str] = field(default_factory=dict)
     """Further headers, such as the attributes of an event in binary mode."""
+    has_sender: bool = False
+    """Whether a sender can retry the event. Otherwise it results from an event that was already accepted."""
 
 
-def structured(event: Mapping[str, Any]) -> Message:
+def structured(event: Mapping[str, Any], *, has_sender: bool = False) -> Message:
     """Return the request that sends an event. Attributes that are None are omitted."""
-    return Message(body=to_structured_body(event), content_type=STRUCTURED)
+    return Message(body=to_structured_body(event), content_type=STRUCTURED, has_sender=has_sender)
 
 
 def source(function: FunctionId) -> str:
@@ -269,7 +271,7 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
 def probe_event(system: System = REAL) -> Message:
     """Return an event without subscribers, to test whether the Broker accepts events."""
     attributes = {"id": str(system.uuid()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
-    return structured(attributes)
+    return structured(attributes, has_sender=True)
 
 
 def callback(data: Mapping[str, object]) -> Message:

@@ -103,7 +103,10 @@ class EventSink(Protocol):
     """An address that accepts events."""
 
     def send(self, message: Message) -> None:
-        """Send an event once, within seconds. Raises DependencyUnavailable, EventRejected."""
+        """Send an event once, within seconds. Raises DependencyUnavailable, EventRejected.
+
+        Raises BacklogFull only for a message that has a sender.
+        """
 
     def close(self) -> None:
         """Close all connections."""

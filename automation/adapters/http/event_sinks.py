@@ -2,6 +2,7 @@
 
 import threading
 import time
+from http import HTTPStatus
 from typing import Final
 
 import urllib3
@@ -10,11 +11,12 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.http.failures import describe_connection_error, describe_response
 from automation.calls import messages
 from automation.calls.invoker import MAX_CONCURRENT_PUBLISHES
-from automation.errors import DependencyUnavailable
+from automation.errors import BacklogFull, DependencyUnavailable
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
 from automation.settings import AutomationSettings
+from components.event_paths import ACCEPTED_HEADER
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
@@ -41,6 +43,8 @@ class HttpSink:
     def send(self, message: Message) -> None:
         headers = {"Content-Type": message.content_type, "User-Agent": "knative-lambda-builder"}
         headers |= message.headers
+        if not message.has_sender:
+            headers[ACCEPTED_HEADER] = "true"
         try:
             response = self._connections.urlopen(
                 "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
@@ -51,6 +55,9 @@ class HttpSink:
             ) from error
         if response.status < 300:
             return
+        if response.status == HTTPStatus.TOO_MANY_REQUESTS and message.has_sender:
+            seconds = response.headers.get("retry-after", "")
+            raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
         detail = describe_response(response.status, response.data)
         if response.status in _REJECTION_STATUSES:
             raise EventRejected(detail)
