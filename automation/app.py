@@ -21,6 +21,7 @@ from automation.background.environment_checks import ReadinessChecks
 from automation.background.health_monitor import HealthMonitor
 from automation.background.log_collector import FunctionLogCollector
 from automation.background.task_failures import SharedTaskFailures
+from automation.backlogs import Backlogs, FunctionQueues
 from automation.builds.history import BuildQueries
 from automation.builds.revision_code import CodeArchive
 from automation.calls import delayed_events
@@ -119,6 +120,8 @@ class Automation:
         """Processes a result without the Broker, from a worker thread. The HTTP service sets it."""
         self.purge_dead_letters: Callable[[str], Awaitable[None]] | None = None
         """Deletes the dead letters of a tenant ID. The HTTP service sets it."""
+        self.function_queues: FunctionQueues | None = None
+        """Counts and purges the queues of functions. The HTTP service sets it."""
         self.charge_returned_events: delayed_events.Allowance = delayed_events.allow_all
         """Charges the events in a function's response. The HTTP service sets it."""
         self.periodic_tasks = PeriodicTasks(system=system)
@@ -241,6 +244,9 @@ class Automation:
         )
         self._signed_calls = SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system)
         self.job_runs = deps.job_runs
+        self.backlogs = Backlogs(
+            settings, deps.delivery_reports, deps.topology, lambda: self.function_queues, self.state, system
+        )
         self.observations = LiveStatus(
             settings=settings,
             stacks=deps.stacks,
@@ -249,6 +255,7 @@ class Automation:
             addresses=deps.addresses,
             rollouts=deps.rollouts,
             triggers=deps.triggers,
+            backlogs=self.backlogs,
             call_counts=deps.call_counts,
             clock=clock,
             system=system,
@@ -294,7 +301,7 @@ class Automation:
         """Process one event that changes a function. Raises PlatformError."""
         try:
             temporary_only.check_event(event, self.deps)
-            with self.stages.admit(event) as (admitted, notes):
+            with self.stages.admit(event) as (admitted, notes), self.backlogs.purge_deleted(admitted):
                 return event_processor.process_event(admitted, superseded, self.deps).with_notes(notes)
         finally:
             self._invocation_states.invalidate(event.function)
@@ -711,6 +718,7 @@ class Automation:
             self._secrets,
             self._rotation,
             self.stages,
+            self.backlogs,
             self.usage_reports,
         )
         for component in (

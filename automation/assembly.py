@@ -73,6 +73,7 @@ from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.stages import manager as stage_manager
 from components.manifests import registry_garbage
+from components.settings.delivery import AMQP
 from monitor.events import Message
 
 
@@ -98,6 +99,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.adapters import engine_factory, registries
     from automation.adapters.http import event_sinks
     from automation.adapters.http.dead_letters import HttpDeadLetterSink
+    from automation.adapters.http.delivery_reports import HttpDeliveryReports
     from automation.adapters.http.function_client import HttpFunctions
     from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
     from automation.adapters.kubernetes.builds import KubernetesBuilds
@@ -119,6 +121,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     stacks, objects = engine_factory.create(settings), S3Objects(settings)
     loki = settings.functions.loki_uri
     pods = KubernetesFunctionLogs(settings)
+    has_reports = settings.environment == "local" or not settings.triggers or settings.switching_to == AMQP
     return Dependencies(
         settings=settings,
         tracer=tracer,
@@ -142,6 +145,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         dead_letters=HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES)
         if dead_letter_url
         else None,
+        delivery_reports=HttpDeliveryReports(settings.delivery.broker_uri) if has_reports else None,
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
         call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
         calls=_create_statistics_source(settings),

@@ -1,4 +1,4 @@
-"""Emits audit events for the changes that no function's record holds: those of secrets and tokens.
+"""Emits audit events for the changes that no function's record holds: those of secrets, tokens and backlogs.
 
 An event is stored before its change is made, and deleted once the Broker has it. A change therefore has an
 event even if the Broker is unavailable, or the process exits halfway.

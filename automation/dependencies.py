@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from automation.approval_gate_tracker import ApprovalGates
 from automation.background.image_cleanup import Workloads
+from automation.backlogs import DeliveryReports
 from automation.builds.archive import Archive, BuiltImages, OwnImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
@@ -118,6 +119,8 @@ class Dependencies:
     scheduler: SchedulerCallbacks | None = None
     dead_letters: DeadLetterSink | None = None
     """Stores events that cannot be delivered to functions."""
+    delivery_reports: DeliveryReports | None = None
+    """None means that new events go to eventing-rabbitmq, which has no such reports."""
     topology: Topology | None = None
     """The objects that the RabbitMQ operator declares."""
     call_counts: InvocationMetrics | None = None
@@ -218,6 +221,7 @@ class Dependencies:
         clients += [
             self.services,
             self.jobs,
+            self.delivery_reports,
             self.topology,
             self.collected_logs,
             self.call_counts,

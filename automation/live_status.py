@@ -3,12 +3,14 @@
 import asyncio
 import contextlib
 import datetime
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
+from automation.backlogs import Backlogs
 from automation.builds.queue import BuildQueueReader
 from automation.calls.invoker import ProcessExits
 from automation.calls.job_runs import JobRuns
@@ -19,6 +21,7 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList, Page, Query
 from automation.functions import approval_policy, public_access, quota_usage
 from automation.functions.address_status import AddressProblem
+from automation.functions.backlog import LARGE_EVENTS, Backlog
 from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
@@ -46,6 +49,7 @@ _T = TypeVar("_T")
 MAX_INSPECTED: Final = 50
 """Maximum number of functions per page that are inspected live. Others use only their records."""
 _INSPECT_CONCURRENCY: Final = 4
+_MAX_BACKLOGS: Final = 5
 _TRIGGER_REFRESH_TIMEOUT_SECONDS: Final = 1.0
 """How long a list waits for its functions' Triggers to be read. Later results show in the next list."""
 _IN_PROGRESS_PHASES: Final = (Phase.BUILDING, Phase.UPDATING)
@@ -67,6 +71,7 @@ class LiveStatus:
         addresses: PublicAddresses,
         rollouts: RolloutObserver,
         triggers: FunctionTriggers,
+        backlogs: Backlogs,
         call_counts: InvocationMetrics | None,
         clock: Callable[[], datetime.datetime],
         system: System,
@@ -83,6 +88,7 @@ class LiveStatus:
         self._addresses = addresses
         self._rollouts = rollouts
         self._triggers = triggers
+        self._backlogs = backlogs
         self._call_counts = call_counts
         self._clock = clock
         self._system = system
@@ -136,8 +142,10 @@ class LiveStatus:
     async def status(self, description: Json) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId.from_json(description)
-        (failures, failed, error), awaiting_callback = await asyncio.gather(
-            self._read_failures(function), _or_default(self._durable.awaiting_callback(function), {})
+        (failures, failed, error), awaiting_callback, backlog = await asyncio.gather(
+            self._read_failures(function),
+            _or_default(self._durable.awaiting_callback(function), {}),
+            self._backlogs.observe(function) if description["revision"] else asyncio.sleep(0),
         )
         return await self._compute_status(
             description,
@@ -147,6 +155,7 @@ class LiveStatus:
             check_triggers=True,
             fresh=True,
             failures_error=error,
+            backlog=backlog,
         )
 
     async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, Sequence[Run], str]:
@@ -230,10 +239,17 @@ class LiveStatus:
 
     async def backlog(self) -> Mapping[str, int]:
         """Return the large event backlogs, by function or else by Trigger."""
+        report = await _or_default(self._backlogs.report(), None)
 
         def count() -> dict[str, int]:
             counts, find_by_name = self._call_counts, self._function_list.find_by_name
-            depths = counts.backlog() if counts else {}
+            if report:
+                sizes = Counter({name: backlog.events or 0 for name, backlog in report.backlogs.items()})
+                depths = {
+                    name: size for name, size in sizes.most_common(_MAX_BACKLOGS) if size > LARGE_EVENTS
+                }
+            else:
+                depths = dict(counts.backlog()) if counts else {}
             return {str(find_by_name(trigger) or trigger): events for trigger, events in depths.items()}
 
         return await _or_default(self._readers.run(count, requester()), {})
@@ -263,6 +279,7 @@ class LiveStatus:
         *,
         fresh: bool = False,
         failures_error: str = "",
+        backlog: Backlog | None = None,
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId.from_json(description)
@@ -271,6 +288,7 @@ class LiveStatus:
             failed=[run.as_json() for run in failed],
             has_more=failures is not None and failures.has_more,
             failures_error=failures_error,
+            backlog=backlog,
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(
                 self._readers.run(lambda: self._delivery_problem(description), requester()), ""

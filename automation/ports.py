@@ -347,6 +347,9 @@ class Topology(Protocol):
     def undeclared(self, *, ours: bool) -> Sequence[str]:
         """Return the objects that are missing in RabbitMQ, optionally without those of Triggers."""
 
+    def list_trigger_queues(self, trigger: str) -> Sequence[str]:
+        """Return the names of a Trigger's queues in RabbitMQ."""
+
     def retry_declaration(self, undeclared: str) -> None:
         """Make the operator retry an object now."""
 

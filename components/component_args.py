@@ -339,6 +339,7 @@ def dead_letters(
         target_queue=naming.events_queue(args.environment),
         replay_seconds=args.delivery.dead_letter_replay_seconds,
         has_tokens=args.service.api_tokens is not None,
+        has_consumer=args.delivery.has_consumer,
         credentials_secret=dependencies.amqp_handler_secret,
     )
 

@@ -53,6 +53,8 @@ COMMANDS = {
     "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
     "token revoke": ("revoke a token and the tokens that it created", "token:revoke"),
     "tenants": ("list tenants with their usage and quotas", "tenants:list_tenants"),
+    "backlog": ("manage the events that wait for a function", ""),
+    "backlog purge": ("delete the events that wait for a function", "backlog:purge"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
     "dlq ls": ("list dead letters", "dlq:list_dead_letters"),
     "dlq show": ("show a dead letter", "dlq:show"),

@@ -441,6 +441,11 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),
         _dry_run("show which tokens would be revoked without revoking them"),
     ),
+    "backlog purge": (
+        _positional("name", f"the function, {_NAME_FORMAT}"),
+        _dry_run("show the backlog without deleting it"),
+        _YES,
+    ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
     "dlq replay": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),

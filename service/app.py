@@ -26,6 +26,7 @@ from service.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
 from service.event_handler import CloudEventHandler
 from service.event_quota import EventQuota
 from service.event_signatures import Signatures
+from service.function_queues import HttpFunctionQueues
 from service.health import Health
 from service.http_settings import IdentitySettings
 from service.metrics import Metrics
@@ -112,6 +113,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     automation.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
     )
+    function_queues = HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
+    automation.function_queues = function_queues
     read_rate = ReadRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
         tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events
@@ -193,6 +196,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             await asyncio.to_thread(tracer.close, flush_seconds)
         rejected_events.close()  # Close these last, because the final events may still use them.
         service.letters.close()
+        function_queues.close()
         deliveries.close()
 
     event_middleware = Middleware(UnsubscribedEventMiddleware, automation=automation, ports=ports)

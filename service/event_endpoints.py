@@ -126,7 +126,9 @@ class EventEndpoints:
             await asyncio.to_thread(self._authenticator.admit, request, body)
         else:
             self._authenticator.admit(request, body)
-        request.state.context.is_from_broker = is_from_broker(request) and not request.state.context.message_id
+        request.state.context.is_from_broker = (
+            is_from_broker(request) and not request.state.context.message_id
+        )
         async with self._rejected.dead_letter_on_error(request, body):
             response = await self._service.cloud_events.handle(
                 request.headers.items(), body, request.state.context

@@ -830,6 +830,32 @@ paths:
       - {name: correlation_id, in: query, required: true, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
       - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, default: 3600, description: 'Maximum age of a line, in seconds.'}}
       security: [{token: []}]
+  /functions/{third_party_id}/{parser_id}/backlog:
+    delete:
+      operationId: purgeBacklog
+      summary: Delete the events that wait for a function, including its overflow in the dead-letter queue
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  purged: {type: integer, description: The number of deleted events.}
+                  overflow: {type: integer, description: How many of them were in the dead-letter queue.}
+                  complete: {type: boolean, description: 'Whether the whole dead-letter queue was read. If not, repeat the request.'}
+                required: [purged, overflow, complete]
+                additionalProperties: false
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters: *function
   /functions/{third_party_id}/{parser_id}/drift:
     post:
       operationId: checkDrift
@@ -1686,6 +1712,16 @@ components:
       properties:
         state: {type: string, description: 'The function''s phase, or `failing` if it is ready but its invocations fail, it receives no events, or its public address is down.'}
         conditions: &conditions {type: array, items: {$ref: '#/components/schemas/Condition'}, description: 'The conditions, most severe first. Empty if the function is healthy.'}
+        backlog:
+          type: object
+          description: The events that wait for a deployed function. Lists omit it.
+          properties:
+            events: {type: [integer, 'null'], description: 'Their number, or null if it is unknown.'}
+            age_seconds: {type: [number, 'null'], description: 'How long the oldest has waited. It is null if there is none, and with Triggers.'}
+            full: {type: boolean, description: Whether senders get 429.}
+            error: {type: [string, 'null'], description: Why their number is unknown.}
+          required: [events, age_seconds, full, error]
+          additionalProperties: false
       required: [state, conditions]
       additionalProperties: false
     EnvironmentStatus:

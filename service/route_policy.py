@@ -242,6 +242,7 @@ CONTROL_PLANE_ROUTES: Final = (
     ),
     *_routes(
         OPERATE,
+        "DELETE /functions/{third_party_id}/{parser_id}/backlog",
         "POST /functions/{third_party_id}/{parser_id}/drift",
         "POST /functions/{third_party_id}/{parser_id}/restore",
         "POST /functions/{third_party_id}/{parser_id}/waiting-runs/check",
@@ -384,7 +385,8 @@ DEAD_LETTER_ROUTES: Final = (
         scope=TenantScope.FILTERED,
         ports=_MAIN_PORTS,
     ),
-    *_routes(OPERATE, "POST /dlq/process", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
+    *_routes(READ, "GET /queues/{queue}", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
+    *_routes(OPERATE, "POST /dlq/process", "POST /queues/purge", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
 )
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 

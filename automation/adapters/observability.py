@@ -28,6 +28,7 @@ from automation.calls.statistics import (
 )
 from automation.errors import DependencyUnavailable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.functions.backlog import LARGE_EVENTS
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.functions.state import FunctionState
 from automation.logs.lines import PodLine
@@ -54,8 +55,6 @@ WINDOW: Final = "1h"
 """Instances that terminated before this window are not counted."""
 PROMETHEUS_TIMEOUT_SECONDS: Final = 5.0
 _MAX_ERROR_CHARACTERS: Final = 200
-_BACKLOG_THRESHOLD: Final = 100
-"""Queue depth above which a queue is reported. Matches the RabbitMQQueueBacklog alert."""
 _MAX_QUEUES: Final = 5
 _MINUTE: Final = 60
 _HOUR: Final = 3600
@@ -78,7 +77,7 @@ def revision_query(namespace: str, revision: str) -> str:
 def backlog_query(namespace: str) -> str:
     """Return the PromQL for the longest queues of Triggers, which are named `{namespace}.{trigger}.{uid}`."""
     queues = selector(DEPTH, f'queue=~"{namespace}[.].+"')
-    return f"topk({_MAX_QUEUES}, max by (queue) ({queues}) > {_BACKLOG_THRESHOLD})"
+    return f"topk({_MAX_QUEUES}, max by (queue) ({queues}) > {LARGE_EVENTS})"
 
 
 class Prometheus:

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import urllib3
 
@@ -86,6 +86,9 @@ class FolderDeadLetterStore:
     async def poison_depth(self) -> int:
         return len(read_dead_letters(self._settings, DeadLetterQueue.POISON))
 
+    async def backlog_depth(self, queue: str) -> int:
+        raise DeadLetterStoreUnavailable("there is no RabbitMQ; the local Broker reports its own backlogs")
+
     async def check(self) -> None:
         if not self._settings.folder.is_dir():
             raise DeadLetterStoreUnavailable("the dead-letter directory does not exist")
@@ -131,6 +134,8 @@ class FolderSession:
             match visitor(message):
                 case Visit.HOLD:
                     selected.append(SelectedMessage(message=message, receipt=path))
+                case Visit.DELETE:
+                    path.unlink(missing_ok=True)
                 case Visit.STOP:
                     return selected, False
         return selected, True
@@ -140,21 +145,29 @@ class FolderSession:
         return ReplayTarget(waiting=0, takers=1)
 
     async def replay(self, selected: SelectedMessage, message: Message) -> None:
-        await asyncio.to_thread(self._post, message.body)
+        await asyncio.to_thread(self._request, "POST", "", message.body)
         await self.delete(selected)
 
     async def delete(self, selected: SelectedMessage) -> None:
         selected.receipt.unlink(missing_ok=True)
 
-    def _post(self, body: bytes) -> None:
+    async def purge_backlog(self, queue: str) -> int:
+        """See QueueSession. The local Broker's queues have the names of their Triggers."""
+        body = await asyncio.to_thread(self._request, "DELETE", f"/backlogs/{quote(queue, safe='')}", b"")
+        return int(json.loads(body)["purged"])
+
+    def _request(self, method: str, path: str, body: bytes) -> bytes:
         headers = {"content-type": STRUCTURED}
         try:
-            response = self._http.request("POST", self._settings.target_url, body=body, headers=headers)
+            response = self._http.request(
+                method, self._settings.target_url + path, body=body, headers=headers
+            )
         except urllib3.exceptions.HTTPError as error:
             raise ReplayRejected(f"the Broker did not respond: {error}") from error
         if response.status >= 300:
             detail = response.data[:200].decode(errors="replace")
             raise ReplayRejected(f"the Broker returned {response.status}: {detail}")
+        return response.data
 
 
 def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Message]:

@@ -7,8 +7,9 @@ import asyncio
 import builtins
 import datetime
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 from typing import Any, Final, Protocol
 
 from automation.dead_letters.model import (
@@ -21,6 +22,7 @@ from automation.dead_letters.model import (
     SelectedMessage,
     Visit,
 )
+from automation.dead_letters.overflow import OverflowPass
 from automation.dead_letters.tenant_replays import check_replay
 from automation.dead_letters.views import (
     CATEGORIES,
@@ -40,6 +42,8 @@ from kn_common.state_storage.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
 """Maximum total size of the bodies in memory. Further dead letters wait for the next call."""
+_CONCURRENT_REPLAYS: Final = 50
+"""How many replays of overflow wait for their confirmations at a time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,7 +60,9 @@ class ReplayPolicy:
     gap_seconds: float = 0.1
     """Pause between two replays, so that receivers keep up."""
     batch: int = 10
-    """Maximum number of dead letters that one scheduled run replays."""
+    """Maximum number of dead letters that one scheduled run replays, besides overflow."""
+    has_consumer: bool = False
+    """Whether the platform's consumer is deployed. Only it causes overflow."""
 
     def wait_seconds(self, replays: int) -> float:
         """Return the delay before the next scheduled replay, given the number of earlier replays."""
@@ -154,6 +160,7 @@ class DeadLetterManager:
         self._metrics = metrics
         self._failed_ids: set[str] = set()
         """Dead letters whose scheduled replay failed. They are retried after all others."""
+        self._overflow_pass: OverflowPass | None = None
 
     async def status(
         self, queue_kind: DeadLetterQueue = DeadLetterQueue.WAITING, tenant: str = ""
@@ -241,8 +248,54 @@ class DeadLetterManager:
         calls = filter(None, (self._describe(purged.message).call for purged in selected))
         return {"purged": len(selected), "complete": complete, "run_ids": [call["run_id"] for call in calls]}
 
+    async def purge_backlog(self, function: str, queues: Sequence[str]) -> dict[str, Any]:
+        """Permanently delete a function's overflow and the events in its queues, and return their numbers.
+
+        The session's lock keeps a replay from moving events to a queue that was already purged.
+        """
+        overflow_count = 0
+
+        def delete(message: Message) -> Visit:
+            nonlocal overflow_count
+            stored = self._describe(message)
+            if not (stored.is_overflow and str(stored.function) == function):
+                return Visit.PASS
+            overflow_count += 1
+            return Visit.DELETE
+
+        async with self._sessions.open(DeadLetterQueue.WAITING) as session:
+            _, complete = await session.scan(delete)
+            self._metrics.count_purge(overflow_count)
+            counts = [await session.purge_backlog(queue) for queue in queues]
+        return {"queued": sum(counts), "overflow": overflow_count, "complete": complete}
+
+    async def replay_overflow(self, admit: Admit = _admit_all) -> ReplayReport:
+        """Replay as much of each receiver's overflow as it is likely to take."""
+        report = ReplayReport([], [])
+        current = OverflowPass(self._overflow_pass, MAX_SELECTED_BYTES, self._system.now())
+
+        def select(message: Message) -> Visit:
+            stored = self._describe(message)
+            is_wanted = stored.is_overflow and stored.id not in self._failed_ids
+            return Visit.HOLD if is_wanted and current.select(stored) else Visit.PASS
+
+        async with self._sessions.open(DeadLetterQueue.WAITING) as session:
+            # While the previous pass's events are in the target queue, it is unknown which of them fit.
+            target = await session.target()
+            report.stopped = self._backpressure_reason(target.waiting, target.waiting, target.takers)
+            if report.stopped:
+                return report
+            selected, report.complete = await session.scan(select)
+            admitted = [*compress(selected, current.limit(self._describe(held.message) for held in selected))]
+            self._overflow_pass = current
+            while admitted and not report.stopped:
+                batch, admitted = admitted[:_CONCURRENT_REPLAYS], admitted[_CONCURRENT_REPLAYS:]
+                await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
+        self._failed_ids.update(letter["id"] for letter in report.failed)
+        return report
+
     async def replay_due(self, admit: Admit = _admit_all) -> ReplayReport:
-        """Replay the transient dead letters whose delay has passed.
+        """Replay the transient dead letters whose delay has passed, and then overflow.
 
         One event may have crashed the receiver while it was handling the others. A receiver that was down
         therefore gets one dead letter at a time. A tenant gets at most one batch, and leaves another for the
@@ -251,6 +304,7 @@ class DeadLetterManager:
         now = self._system.now()
         crashed_receivers: set[str] = set()
         slots = FairSemaphore[None](self._policy.batch, self._system)
+        has_overflow = False
 
         def is_due(stored: DeadLetterInfo) -> bool:
             has_waited = stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
@@ -264,7 +318,9 @@ class DeadLetterManager:
             return is_first
 
         def is_selected(stored: DeadLetterInfo) -> bool:
-            return is_due(stored) and slots.acquire(requester(stored.owner))
+            nonlocal has_overflow
+            has_overflow |= stored.is_overflow
+            return not stored.is_overflow and is_due(stored) and slots.acquire(requester(stored.owner))
 
         report = await self._replay(
             DeadLetterQueue.WAITING, self._select(is_selected, slots.capacity), admit, force=False
@@ -272,6 +328,11 @@ class DeadLetterManager:
         self._failed_ids.update(letter["id"] for letter in report.failed)
         if report.is_empty:
             self._failed_ids.clear()
+        if has_overflow:
+            overflow = await self.replay_overflow(admit)
+            report.replayed += overflow.replayed
+            report.failed += overflow.failed
+            report.denied += overflow.denied
         return report
 
     async def _replay(
@@ -290,9 +351,10 @@ class DeadLetterManager:
                     if force
                     else self._backpressure_reason(current.waiting, initial.waiting, current.takers)
                 )
+                if report.stopped is None:
+                    await self._replay_one(session, message, admit, report)
                 if report.stopped is not None:
                     break
-                await self._replay_one(session, message, admit, report)
         return report
 
     async def _replay_one(
@@ -308,6 +370,9 @@ class DeadLetterManager:
         except NotAllowed as error:
             report.denied.append({**ids, "error": str(error)})
         except (NotReplayable, ReplayRejected) as error:
+            if stored.is_overflow and isinstance(error, ReplayRejected):  # It only has to wait longer.
+                report.stopped = str(error)
+                return
             self._metrics.count_replay(stored.category, "failure")
             report.failed.append({**ids, "error": str(error)})
         else:
@@ -344,7 +409,9 @@ class DeadLetterManager:
         return visit
 
     def _describe(self, message: Message) -> DeadLetterInfo:
-        return describe(message, most_replays=self._policy.most_replays)
+        return describe(
+            message, most_replays=self._policy.most_replays, has_consumer=self._policy.has_consumer
+        )
 
 
 def _sort_key(stored: DeadLetterInfo) -> str:

@@ -15,6 +15,7 @@ from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 from automation.events.json_members import replace_members
 from automation.events.size_limits import MAX_MESSAGE_BYTES, MAX_STORED_ATTRIBUTES_BYTES
+from components.manifests.broker import RETRIES
 
 # The reason of a dead letter, and its more specific cause, from the receiver's last response.
 #
@@ -112,6 +113,11 @@ def cause_of(attributes: Mapping[str, str]) -> str:
     return _CAUSE_BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
 
 
+def is_overflow(cause: str, retries: object) -> bool:
+    """Return whether a dead letter found its backlog full. A receiver's own 429 comes after all retries."""
+    return cause == QUEUE_FULL and isinstance(retries, int) and retries < RETRIES
+
+
 def status_with_cause(status: int, response: bytes) -> int:
     """Return a status from which `cause_of` derives the cause that a function's response names.
 
@@ -154,6 +160,9 @@ FAILURE_ATTRIBUTES: Final = frozenset(("knativeerrorcode", "knativeerrordest", "
 """Extension attributes for a failed delivery (Knative Eventing, kncloudevents)."""
 REJECTION_ATTRIBUTE: Final = "deadletter"
 """Extension attribute of a function's response that contains a permanently rejected event."""
+ROUTE_HEADER: Final = "x-consumer-route"
+"""Restricts the copy of an event to the one destination that has not received it yet."""
+_AMQP_BINDING_PREFIXES: Final = ("cloudEvents:", "cloudEvents_")
 
 _PREFIXES: Final = ("network.notifi.lambda.", "io.knative.lambda.")
 _RETRYABLE_STATUSES: Final = frozenset((404, 408, 409, 429))
@@ -222,6 +231,19 @@ class Message:
         return {name.removeprefix(PREFIX): self.headers[name] for name in names}
 
 
+def with_knative_binding(message: Message) -> Message:
+    """Return a message with `ce-` as the prefix of all attributes.
+
+    A message that RabbitMQ has dead-lettered still has its publisher's, which may be the AMQP binding's.
+    """
+
+    def rename(name: str) -> str:
+        prefix = next(filter(name.startswith, _AMQP_BINDING_PREFIXES), "")
+        return PREFIX + name.removeprefix(prefix).lower() if prefix else name
+
+    return replace(message, headers={rename(name): value for name, value in message.headers.items()})
+
+
 def parse_dead_letter(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLetter:
     """Parse an HTTP message into a dead letter. Header names must be in lower case.
 
@@ -272,6 +294,7 @@ def to_stored_message(
     queue.
     """
     reason = letter.reason
+    is_poison = letter.replays >= most_replays and not is_overflow(letter.cause, retries)
     death_headers: dict[str, str | int] = {
         "x-death-reason": reason,
         "x-death-count": retries if reason == RETRIES_EXHAUSTED else 0,
@@ -282,7 +305,7 @@ def to_stored_message(
     )
     content_type_header = {"content-type": letter.content_type} if letter.content_type else {}
     return Message(
-        routing_key=_routing_key(letter, POISON_KEY if letter.replays >= most_replays else WAITING_KEY),
+        routing_key=_routing_key(letter, POISON_KEY if is_poison else WAITING_KEY),
         message_id=_short_string(letter.attributes["id"]),
         content_type=_short_string(letter.content_type),
         headers={**attribute_headers, **content_type_header, **death_headers},
@@ -403,6 +426,9 @@ class DeadLetterStore(Protocol):
     async def poison_depth(self) -> int:
         """Return the number of poison dead letters. Raises DeadLetterStoreUnavailable."""
 
+    async def backlog_depth(self, queue: str) -> int:
+        """Return the number of events that wait in a function's queue. Raises DeadLetterStoreUnavailable."""
+
     async def check(self) -> None:
         """Check that dead letters can be stored. Raises DeadLetterStoreUnavailable."""
 
@@ -426,6 +452,8 @@ class Visit(enum.Enum):
     """Skip it."""
     HOLD = "hold"
     """Select it, with its body."""
+    DELETE = "delete"
+    """Delete it permanently."""
     STOP = "stop"
     """Skip it and end the scan."""
 
@@ -470,6 +498,9 @@ class QueueSession(Protocol):
 
     async def delete(self, selected: SelectedMessage) -> None:
         """Delete the dead letter permanently."""
+
+    async def purge_backlog(self, queue: str) -> int:
+        """Delete the events that wait in a function's queue, and return their number."""
 
 
 class QueueSessions(Protocol):

@@ -16,7 +16,7 @@ import aio_pika
 import aiormq.abc
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError, PublishError
-from aiormq.exceptions import ChannelLockedResource
+from aiormq.exceptions import ChannelLockedResource, ChannelNotFoundEntity
 
 from automation.dead_letters import amqp_decoding
 from automation.dead_letters.model import (
@@ -239,6 +239,8 @@ class RabbitmqSettings:
     """Topic exchange for replayed events."""
     target_queue: str
     """Queue of replayed events. Only its length and consumer count are read."""
+    internal_queue: str = ""
+    """The consumer's queue without a length limit. While it is consumed, it replaces both targets."""
 
 
 class RabbitmqDeadLetterStore:
@@ -271,6 +273,14 @@ class RabbitmqDeadLetterStore:
     async def poison_depth(self) -> int:
         return await self._message_count(self._settings.poison_queue)
 
+    async def backlog_depth(self, queue: str) -> int:
+        async with (
+            self._translate_errors(),
+            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
+            await self._connection.channel() as channel,
+        ):
+            return (await _inspect(channel, queue)).waiting
+
     async def check(self) -> None:
         """Check that RabbitMQ responds and has the exchange and the queue."""
         await self.depth()
@@ -296,6 +306,15 @@ class RabbitmqDeadLetterStore:
         except AMQP_ERRORS as error:
             await self._connection.disconnect()
             raise DeadLetterStoreUnavailable("RabbitMQ request failed") from error
+
+
+async def _inspect(channel: AbstractChannel, name: str) -> ReplayTarget:
+    """Return a queue's counts without a delivery. A missing queue has none, and closes the channel."""
+    try:
+        result = (await channel.get_queue(name, ensure=True)).declaration_result
+    except ChannelNotFoundEntity:
+        return ReplayTarget(waiting=0, takers=0)
+    return ReplayTarget(waiting=result.message_count or 0, takers=result.consumer_count or 0)
 
 
 def to_pika_message(message: Message) -> aio_pika.Message:
@@ -374,6 +393,8 @@ class RabbitmqSession:
         self._queue = queue
         self._consume_channel: AbstractChannel | None = None
         self._publish_channel: AbstractChannel | None = None
+        self._opening = asyncio.Lock()
+        self._uses_internal_queue = False
         self._unacknowledged: set[int] = set()
 
     async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
@@ -386,25 +407,36 @@ class RabbitmqSession:
         await queue_scan.wait()
         await channel.basic_cancel(consumer.consumer_tag or "")
         self._unacknowledged = queue_scan.delivery_tags
+        for deleted in queue_scan.deleted_tags:
+            await self._acknowledge(deleted)
         return queue_scan.selected, queue_scan.complete
 
     async def target(self) -> ReplayTarget:
+        """See QueueSession. The consumer of an earlier release has no internal queue."""
+        if self._settings.internal_queue:
+            async with await open_channel(self._connection) as channel:
+                target = await _inspect(channel, self._settings.internal_queue)
+            self._uses_internal_queue = target.takers > 0
+            if self._uses_internal_queue:
+                return target
         async with await open_channel(self._connection) as channel:
-            queue = await channel.get_queue(self._settings.target_queue, ensure=True)
-            result = queue.declaration_result
-            return ReplayTarget(waiting=result.message_count or 0, takers=result.consumer_count or 0)
+            return await _inspect(channel, self._settings.target_queue)
 
     async def replay(self, selected: SelectedMessage, message: Message) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
         _require_publishable(message)
-        if self._publish_channel is None:
-            self._publish_channel = await open_channel(
-                self._connection, publisher_confirms=True, on_return_raises=True
-            )
-        exchange = await self._publish_channel.get_exchange(self._settings.target_exchange, ensure=False)
+        async with self._opening:
+            if self._publish_channel is None:
+                self._publish_channel = await open_channel(
+                    self._connection, publisher_confirms=True, on_return_raises=True
+                )
+        name, key = self._settings.target_exchange, message.routing_key
+        if self._uses_internal_queue:
+            name, key = "", self._settings.internal_queue
+        exchange = await self._publish_channel.get_exchange(name, ensure=False)
         try:
             await exchange.publish(
-                to_pika_message(message), message.routing_key, mandatory=True, timeout=CONFIRM_TIMEOUT_SECONDS
+                to_pika_message(message), key, mandatory=True, timeout=CONFIRM_TIMEOUT_SECONDS
             )
         except PublishError:
             raise ReplayRejected(f"no queue is bound to event type {message.routing_key[:128]!a}") from None
@@ -414,8 +446,19 @@ class RabbitmqSession:
 
     async def delete(self, selected: SelectedMessage) -> None:
         """Acknowledge a dead letter."""
-        await (await self._channel()).basic_ack(selected.receipt)
-        self._unacknowledged.discard(selected.receipt)
+        await self._acknowledge(selected.receipt)
+
+    async def _acknowledge(self, tag: int) -> None:
+        await (await self._channel()).basic_ack(tag)
+        self._unacknowledged.discard(tag)
+
+    async def purge_backlog(self, queue: str) -> int:
+        """See QueueSession. The consumer deletes a function's queue when it is no longer needed."""
+        with suppress(ChannelNotFoundEntity):
+            async with await open_channel(self._connection) as channel:
+                backlog = await channel.get_queue(queue, ensure=False)
+                return (await backlog.purge(timeout=SCAN_TIMEOUT_SECONDS)).message_count or 0
+        return 0
 
     async def requeue_remaining(self) -> None:
         """Requeue the dead letters that were not removed, in their original order."""
@@ -440,6 +483,7 @@ class _QueueScan:
         self.selected: list[SelectedMessage] = []
         self.delivery_tags: set[int] = set()
         """Delivery tags of all messages. Only the selected messages stay in memory."""
+        self.deleted_tags: list[int] = []
         self.complete = True
         self._visitor = visitor
         self._remaining = expected
@@ -457,6 +501,8 @@ class _QueueScan:
         decision = Visit.PASS if self._done.is_set() else self._visitor(message_of(incoming))
         if decision is Visit.HOLD:
             self.selected.append(SelectedMessage(message=message_of(incoming), receipt=tag))
+        if decision is Visit.DELETE:
+            self.deleted_tags.append(tag)
         if decision is Visit.STOP:
             self.complete = False
         if decision is Visit.STOP or self._remaining <= 0:

@@ -15,11 +15,15 @@ from automation.dead_letters.model import (
     REJECTED,
     REJECTION_ATTRIBUTE,
     REPLAY_COUNT_ATTRIBUTE,
+    ROUTE_HEADER,
     Message,
     cause_of,
+    is_overflow,
+    last_death,
     reason_of,
     replay_count,
     structured_attributes,
+    with_knative_binding,
 )
 from automation.errors import InvalidEvent
 from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
@@ -75,6 +79,12 @@ Otherwise a replayed function response would dead-letter the event in it again.
 """
 _PERMANENT_REASONS: Final = frozenset((REJECTED, "validation_error"))
 _MAX_BODY_BYTES: Final = 64 * 1024
+_ROUTING_HEADERS: Final = ("CC", "BCC")
+"""RabbitMQ would treat these as further routing keys."""
+_REJECTIONS_HEADER: Final = "replayed-rejections"
+"""Counts an event's consecutive dead letters without failure attributes. The consumer drops `x-` headers."""
+MAX_REJECTIONS: Final = 20
+"""After this many, the event is not overflow. It probably fails, and its failure cannot be recorded."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -97,6 +107,8 @@ class DeadLetterInfo:
     """Routing key for a replay, which is the event type."""
     size_bytes: int
     """Size of the body."""
+    is_overflow: bool = False
+    """Whether the event has not failed, but found its receiver's backlog full."""
 
     @property
     def third_party(self) -> str:
@@ -108,8 +120,8 @@ class DeadLetterInfo:
     @property
     def owner(self) -> str:
         """The tenant whose credentials may access it. Empty unless its attributes name exactly one."""
-        if call := self.call:
-            return str(call["function"]).partition("/")[0]
+        if function := self.function:
+            return str(function).partition("/")[0]
         tenants, subject = {tenant_of(self.attributes)}, self.attributes.get("subject", "")
         if self.routing_key.startswith((LEGACY, NEWER)) and subject.count("/") == 1:
             tenants.add(subject.partition("/")[0])
@@ -122,18 +134,21 @@ class DeadLetterInfo:
         return cause_of(self.attributes)
 
     @property
+    def function(self) -> FunctionId | None:
+        """The function that this start event invokes, or None for other events."""
+        _, is_named, tenant = self.attributes.get("source", "").partition(start_source(""))
+        name = self.attributes.get("subject")
+        return FunctionId(tenant, name) if self.routing_key == START_EVENT and is_named and name else None
+
+    @property
     def call(self) -> dict[str, Any] | None:
         """The invocation that this start event represents, or None for other events."""
         from automation.runs.record import run_id  # imported lazily, so that `kn-lambda dead` starts faster
 
-        attributes = self.attributes
-        _, is_named, tenant = attributes.get("source", "").partition(start_source(""))
-        if attributes.get("type") != START_EVENT or not (is_named and attributes.get("subject")):
+        attributes, function = self.attributes, self.function
+        if function is None:
             return None
-        function, original = (
-            FunctionId(tenant, attributes["subject"]),
-            structured_attributes(attributes.get("invocation", "").encode()),
-        )
+        original = structured_attributes(attributes.get("invocation", "").encode())
         source, event_id = (original.get(name) or attributes.get(name, "") for name in ("source", "id"))
         return {
             "function": str(function),
@@ -172,25 +187,44 @@ class NotReplayable(ValueError):
     """The dead letter holds no valid event and cannot be replayed. The message gives the reason."""
 
 
-def describe(message: Message, *, most_replays: int) -> DeadLetterInfo:
-    """Return a dead letter's metadata. It is poison once it reaches the replay limit."""
+def describe(message: Message, *, most_replays: int, has_consumer: bool = False) -> DeadLetterInfo:
+    """Return a dead letter's metadata. It is poison once it reaches the replay limit, unless it is overflow.
+
+    The consumer rejects overflow while the dead-letter queue is full, and RabbitMQ moves it there later.
+    """
     attributes = _attributes(message)
     replays = replay_count(attributes)
     reason = reason_of(message.headers)
+    overflowed = is_overflow(cause_of(attributes), message.headers.get("x-death-count")) or (
+        has_consumer and "type" in attributes and 0 < _count_rejections(message) <= MAX_REJECTIONS
+    )
+    if overflowed:
+        category = TRANSIENT
+    elif replays >= most_replays:
+        category = POISON
+    else:
+        category = (
+            PERMANENT if reason in _PERMANENT_REASONS or _starts_other_tenant(attributes) else TRANSIENT
+        )
     return DeadLetterInfo(
         id=_dead_letter_id(attributes, message),
         attributes=attributes,
         reason=reason,
-        category=POISON
-        if replays >= most_replays
-        else PERMANENT
-        if reason in _PERMANENT_REASONS or _starts_other_tenant(attributes)
-        else TRANSIENT,
+        category=category,
         replays=replays,
         kept_at=message.timestamp,
         routing_key=attributes.get("type", ""),
         size_bytes=len(message.body),
+        is_overflow=overflowed,
     )
+
+
+def _count_rejections(message: Message) -> int:
+    """Return how often in a row RabbitMQ has dead-lettered an event because it was rejected."""
+    if "x-death-reason" in message.headers or last_death(message.headers).get("reason") != "rejected":
+        return 0
+    earlier = message.headers.get(_REJECTIONS_HEADER)
+    return 1 + (earlier if isinstance(earlier, int) else 0)
 
 
 def _starts_other_tenant(attributes: Mapping[str, str]) -> bool:
@@ -229,27 +263,32 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
 
     The ID and source are unchanged. Attributes from delivery and dead-lettering are removed, so that retries
     are counted from 0. An event without a time gets the time when it was stored, so that it cannot undo later
-    changes.
+    changes. The replay of overflow is not counted, and goes only to the receiver that had no room.
     """
     if missing := [name for name in ("id", "source", "type") if not info.attributes.get(name)]:
         raise NotReplayable(
             "cannot replay this dead letter: it is not a valid CloudEvent (missing "
             f"{', '.join(missing)}); inspect it, then purge it"
         )
-    added = {REPLAY_COUNT_ATTRIBUTE: str(info.replays + 1)}
+    added = {} if info.is_overflow else {REPLAY_COUNT_ATTRIBUTE: str(info.replays + 1)}
     if info.kept_at and not info.attributes.get("time"):
         added["time"] = info.kept_at.isoformat()
     headers = {
         name: value
-        for name, value in message.headers.items()
-        if not name.startswith("x-") and name.removeprefix(PREFIX) not in _REMOVED_ON_REPLAY
+        for name, value in with_knative_binding(message).headers.items()
+        if (not name.startswith("x-") or (info.is_overflow and name == ROUTE_HEADER))
+        and name not in _ROUTING_HEADERS
+        and name.removeprefix(PREFIX) not in _REMOVED_ON_REPLAY
     }
+    if rejections := _count_rejections(message):
+        headers[_REJECTIONS_HEADER] = rejections
     body, content_type = message.body, message.content_type
     if is_structured(message.content_type):
         body = replace_members(message.body, added, _REMOVED_ON_REPLAY)
     else:
         # Older functions reject data without a content type. Knative's source reads only the header.
-        content_type = str(headers.get("content-type") or content_type or "application/json")
+        declared = headers.get("content-type") or headers.get(f"{PREFIX}datacontenttype")
+        content_type = str(declared or content_type or "application/json")
         headers |= {PREFIX + name: text for name, text in added.items()} | {"content-type": content_type}
     return Message(
         routing_key=model.shorten_routing_key(info.routing_key),
@@ -264,7 +303,7 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
 def _attributes(message: Message) -> dict[str, str]:
     if is_structured(message.content_type):
         return structured_attributes(message.body)
-    return {name: str(value) for name, value in message.beside.items()}
+    return {name: str(value) for name, value in with_knative_binding(message).beside.items()}
 
 
 def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:

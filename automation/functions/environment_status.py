@@ -16,6 +16,8 @@ _DEPENDENCY_NAMES: Final = {
     "dead letters": "The dead-letter service",
 }
 _MAX_NAMES: Final = 10
+_STALLED_SECONDS: Final = 60
+"""The threshold of the alert DeliveryStalled."""
 
 
 class LaggingFunction(NamedTuple):
@@ -40,6 +42,10 @@ class EnvironmentObservations:
     """Why the Broker does not accept events."""
     unready_triggers: Sequence[str] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
+    stalled_seconds: float = 0.0
+    """For how long the consumer has made no progress while events wait."""
+    alarm: str = ""
+    """Why RabbitMQ blocks publishers."""
     backlog: Mapping[str, int] = field(default_factory=dict)
     """Large event backlogs, by function, or by Trigger if it belongs to no function."""
     unknown: Sequence[str] = ()
@@ -82,6 +88,17 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
                 title="The Broker is dropping events",
                 cause="\n".join(observed.unready_triggers),
                 remedies=trigger_remedies(observed.unready_triggers[0], doctor[0]),
+            )
+        ]
+    if observed.stalled_seconds > _STALLED_SECONDS:
+        duration = texts.format_seconds(observed.stalled_seconds)
+        conditions += [
+            Condition(
+                reason=Reason.STALLED,
+                title=f"Event delivery has made no progress for {duration}",
+                cause=observed.alarm and f"RabbitMQ blocks publishers: {observed.alarm}",
+                note="Events are waiting. See the consumer's log for details.",
+                remedies=doctor,
             )
         ]
     if observed.unknown:

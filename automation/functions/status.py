@@ -7,11 +7,12 @@ show what `status_of` returns. Its input is a function's description, plus live 
 import datetime
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 from typing import Any, Final
 
 from automation.functions import failure_groups, texts
+from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import (
     ADDRESS_REASONS,
     Condition,
@@ -63,6 +64,7 @@ class Observed:
     """Why events are not delivered to the function."""
     is_missing: bool = False
     """Whether its Knative Service is known not to exist."""
+    backlog: Backlog | None = None
 
 
 @dataclass(frozen=True)
@@ -73,6 +75,8 @@ class Status:
     """Its phase, or FAILING."""
     conditions: tuple[Condition, ...]
     """The conditions, most severe first. Empty if the function is healthy."""
+    backlog: Backlog | None = None
+    """The events that wait for the function, if they were observed."""
 
     def first(self, *reasons: Reason) -> Condition | None:
         """Return the most severe condition with one of these reasons."""
@@ -86,7 +90,11 @@ class Status:
 
     def as_json(self) -> dict[str, Any]:
         """Return the status as JSON for the REST API."""
-        return {"state": self.state, "conditions": [condition.as_json() for condition in self.conditions]}
+        return {
+            "state": self.state,
+            "conditions": [condition.as_json() for condition in self.conditions],
+            **({"backlog": asdict(self.backlog)} if self.backlog else {}),
+        }
 
 
 def status_of(description: Json, observed: Observed | None = None) -> Status:
@@ -100,12 +108,13 @@ def status_of(description: Json, observed: Observed | None = None) -> Status:
         _replay_test_conditions(description),
         _risk_conditions(description),
         _progress_conditions(description),
+        backlog_conditions(function_name(description), observed.backlog),
     )
     conditions = [condition for group in groups for condition in group]
     if problem := description.get("address_problem"):
         conditions.append(_address_condition(function_name(description), problem))
     conditions.sort(key=lambda condition: [*Level].index(condition.level))
-    return Status(_state(description["phase"], conditions), tuple(conditions))
+    return Status(_state(description["phase"], conditions), tuple(conditions), observed.backlog)
 
 
 def may_advise_rollback(description: Json, condition: Condition | None) -> bool:

@@ -330,7 +330,12 @@ def format_future_time(timestamp: str, now: datetime.datetime) -> str:
 
 def format_age(timestamp: str, now: datetime.datetime) -> str:
     """Return the age of an RFC 3339 time, such as `5m`."""
-    seconds = max(0, int((now - datetime.datetime.fromisoformat(timestamp)).total_seconds()))
+    return format_seconds((now - datetime.datetime.fromisoformat(timestamp)).total_seconds())
+
+
+def format_seconds(value: float) -> str:
+    """Return an age in its largest suitable unit, such as `5m`."""
+    seconds = max(0, int(value))
     for unit, size in (("d", 86400), ("h", 3600), ("m", 60)):
         if seconds >= 2 * size:
             return f"{seconds // size}{unit}"

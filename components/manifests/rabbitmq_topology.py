@@ -193,17 +193,26 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     """Return the permissions of each user as patterns for write and read.
 
     The dead letter handler may configure the exclusive queue that serves as its lock, and the consumer its
-    own queues and the exchange between its replicas.
+    own queues and the exchange between its replicas. The handler needs `read` to purge the queues of
+    functions.
 
     The source has its own user if credentials come from a store. eventing-rabbitmq needs a Secret that
     also contains the address, which RabbitMQ's operator does not create.
     """
     dead_letter_queues = (args.dead_letter_queue, naming.poison_queue(args.dead_letter_queue))
+    trigger_queues = f"[^.]+[.]{naming.FUNCTION}.+"
+    backlogs = (backlog_queue(args.events_queue, f"{naming.FUNCTION}.+"), internal_queue(args.events_queue))
     permissions = {
         HANDLER_USER: {
             "configure": _exact_match_pattern(LOCK_QUEUE.replace(".", "[.]")),
-            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS),
-            "read": _exact_match_pattern(*dead_letter_queues),
+            "write": _exact_match_pattern(
+                DEAD_LETTERS, EVENTS, *([_DEFAULT_EXCHANGE] if args.consumer else ())
+            ),
+            "read": _exact_match_pattern(
+                *dead_letter_queues,
+                *([trigger_queues] if args.has_source else ()),
+                *(backlogs if args.consumer else ()),
+            ),
         },
         PUBLISHER_USER: {"write": _exact_match_pattern(EVENTS, KNATIVE_BROKER)},
     }

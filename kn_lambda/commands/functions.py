@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.functions import texts
+from automation.functions.backlog import Backlog
 from components import stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, function_path
@@ -23,9 +24,9 @@ def list_functions(args: Namespace, output: Output) -> None:
     """List functions.
 
     The control plane inspects 50 functions per page in detail. It reports a broken Trigger only after an
-    event or `describe` has encountered it. It reports a backlog of 100 or more events if the stack sets
-    `functionPrometheusUri`. A run that has been waiting for a callback since before 0.2.0 appears only in
-    `runs ls`.
+    event or `describe` has encountered it. It reports a backlog of more than 100 events, with Triggers only
+    if the stack sets `functionPrometheusUri`. A run that has been waiting for a callback since before 0.2.0
+    appears only in `runs ls`.
     """
     with connect_service(args) as service:
         limit = max(args.limit, 0)
@@ -152,6 +153,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
             "change": newest
             and ", ".join(filter(None, [texts.change_reason(newest), texts.format_commit(newest)])),
             "events": "; ".join(map(describe_subscription, function["configuration"].get("on", ()))),
+            "backlog": status.get("backlog") and str(Backlog.from_json(status["backlog"])),
             "settings": "\n".join(
                 f"{label}: {text}" for label, text in describe_settings(function["configuration"])
             ),

@@ -81,6 +81,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             durable=[run for run in runs if run["kind"] == DURABLE][:MAX_RECENT_RUNS],
             failures_instead=runs_error,
             conditions=status.conditions,
+            backlog=status.backlog,
             lines=await lines_at(automation, description, location) if location else (),
             settings=list(describe_settings(description["configuration"])),
         )

@@ -6,7 +6,7 @@ import datetime
 import logging
 import math
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from typing import Final
 
 from starlette.applications import Starlette
@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions, extract_rejected_event
-from automation.dead_letters.manager import DeadLetterManager
+from automation.dead_letters.manager import DeadLetterManager, ReplayReport
 from automation.dead_letters.model import (
     REASONS,
     DeadLetterQueueFull,
@@ -59,6 +59,8 @@ INITIAL_BACKOFF_SECONDS: Final = 0.2
 MAX_BACKOFF_SECONDS: Final = 3.0
 DEPTH_TIMEOUT_SECONDS: Final = 2.0
 """Well below the scrape timeout, so that a RabbitMQ outage does not make this service appear down."""
+OVERFLOW_SECONDS: Final = 3.0
+"""Minimum pause between two passes for overflow. Each raises the delivery count of all dead letters."""
 
 
 class Metrics(RequestMetrics):
@@ -137,15 +139,21 @@ def create_app(settings: Settings) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:
-        schedule_task = asyncio.create_task(run_replay_schedule(manager, metrics, settings.replay_seconds))
+        overflow_seconds = (
+            min(settings.replay_seconds, OVERFLOW_SECONDS) if settings.rules.has_consumer else 0
+        )
+        schedules = asyncio.gather(
+            run_replay_schedule(manager, metrics, settings.replay_seconds),
+            run_overflow_replays(manager, letters, overflow_seconds),
+        )
         try:
             yield
         finally:
-            schedule_task.cancel()  # Cancelling loses no dead letters.
-            await asyncio.gather(schedule_task, return_exceptions=True)
+            schedules.cancel()  # Cancelling loses no dead letters.
+            await asyncio.gather(schedules, return_exceptions=True)
             await letters.close()
 
-    endpoints = [Endpoint("POST", "/", store), *health.endpoints(scrape), *rest.endpoints(manager)]
+    endpoints = [Endpoint("POST", "/", store), *health.endpoints(scrape), *rest.endpoints(manager, letters)]
     admit = rest.create_authenticator(Sessions(Tokens(http.api_tokens_file), time.time))
     return create_application(build_routes(DEAD_LETTER_ROUTES, endpoints, admit), metrics, health, lifespan)
 
@@ -190,22 +198,45 @@ async def run_replay_schedule(manager: DeadLetterManager, metrics: Metrics, inte
     """
     while interval_seconds:
         await asyncio.sleep(interval_seconds)
-        metrics.passes.labels(await _run_scheduled_replay(manager)).inc()
+        outcome, _ = await _run_scheduled_replay(manager.replay_due())
+        metrics.passes.labels(outcome).inc()
 
 
-async def _run_scheduled_replay(manager: DeadLetterManager) -> str:
-    """Run a scheduled replay and return its outcome. Errors are logged, and the next run retries."""
+async def run_overflow_replays(
+    manager: DeadLetterManager, letters: DeadLetterStore, interval_seconds: float
+) -> None:
+    """Replay overflow while there is any, until cancelled. An interval of 0 disables that.
+
+    A pass reads and locks the whole queue. After one that finds no overflow, the next therefore waits until
+    the queue's depth changes, and pauses grow with the duration of a pass.
+    """
+    pause, depth_without_overflow = interval_seconds, 0
+    while interval_seconds:
+        await asyncio.sleep(max(pause, interval_seconds))
+        pause = 0
+        with contextlib.suppress(DeadLetterStoreUnavailable):  # Readiness reports it.
+            if (depth := await letters.depth()) == depth_without_overflow:
+                continue
+            started_at = time.monotonic()
+            outcome, replayed_count = await _run_scheduled_replay(manager.replay_overflow())
+            is_finished = outcome == "done" and not replayed_count
+            depth_without_overflow = depth if is_finished else 0
+            pause = (time.monotonic() - started_at) * (10 if is_finished else 1)
+
+
+async def _run_scheduled_replay(replay: Awaitable[ReplayReport]) -> tuple[str, int]:
+    """Return a replay's outcome and number of events. Errors are logged, and the next run retries."""
     try:
-        report = await manager.replay_due()
+        report = await replay
     except QueueInUse:
-        return "taken"
+        return "taken", 0
     except PlatformError as error:
         logger.warning("replay failed", extra=fields(error=error.message, cause=repr(error.__cause__)))
-        return "failed"
+        return "failed", 0
     except Exception:
         logger.exception("replay failed with an unexpected error")
-        return "failed"
+        return "failed", 0
     if report.replayed or report.failed or report.stopped:
         counts = {"replayed": len(report.replayed), "failed": len(report.failed)}
         logger.info("replayed dead letters", extra=fields(**counts, stopped=report.stopped))
-    return "held_back" if report.stopped else "done"
+    return "held_back" if report.stopped else "done", len(report.replayed)

@@ -7,11 +7,14 @@
   POST /api/dlq/replay                 {"count": 10, "filter": "category=transient", "maxAge": "24h"}
   POST /api/dlq/purge                  the same fields, and "confirm": true
   POST /dlq/process                    runs the scheduled replay now
+  GET  /queues/{queue}                 for the control plane: the number of events in a function's queue
+  POST /queues/purge                   for the control plane: {"function": "acme/echo", "queues": [...]}
 
 Changes require the `operate` permission. A replay also requires the permission for its event. The control
 plane forwards console requests with a session instead of a token.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -21,7 +24,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
-from automation.dead_letters.model import DeadLetterQueue, Message, structured_attributes
+from automation.dead_letters.model import DeadLetterQueue, DeadLetterStore, Message, structured_attributes
 from automation.dead_letters.views import MAX_COUNT, Query, parse_query
 from automation.errors import InvalidEvent
 from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured
@@ -45,10 +48,12 @@ from service.tokens import RIGHTS, Holder
 _DEFAULT_LIST_COUNT: Final = 50
 _DEFAULT_REPLAY_COUNT: Final = 10
 _EXAMPLE: Final = '{"count": 10}'
+_BACKLOG_EXAMPLE: Final = '{"function": "acme/echo", "queues": ["lambda-acme-echo"]}'
+_QUEUE_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,254}")
 _NOT_FOUND_MESSAGE: Final = "dead letter not found in this queue; GET /api/dlq/letters lists all dead letters"
 
 
-def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
+def endpoints(manager: DeadLetterManager, store: DeadLetterStore) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
@@ -94,6 +99,16 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
     async def process(request: Request) -> Response:
         return JSONResponse((await manager.replay_due(_replay_authorizer(request))).document())
 
+    async def count_backlog(request: Request) -> Response:
+        return JSONResponse({"events": await store.backlog_depth(_parse_name(request.path_params["queue"]))})
+
+    async def purge_backlog(request: Request) -> Response:
+        fields = await read_object(request, _BACKLOG_EXAMPLE)
+        function, queues = fields.get("function"), fields.get("queues")
+        if not (isinstance(function, str) and "/" in function and isinstance(queues, list)):
+            raise InvalidEvent(f"the body must name a function and its queues, such as {_BACKLOG_EXAMPLE}")
+        return JSONResponse(await manager.purge_backlog(function, [*map(_parse_name, queues)]))
+
     async def run_replay(request: Request, fields: Mapping[str, Any], query: Query) -> ReplayReport:
         force, query = fields.get("force") is True, replace(query, tenant=select_tenant(request))
         return await manager.replay(
@@ -108,6 +123,8 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
         Endpoint("POST", "/api/dlq/replay", replay),
         Endpoint("POST", "/api/dlq/purge", purge),
         Endpoint("POST", "/dlq/process", process),
+        Endpoint("GET", "/queues/{queue}", count_backlog),
+        Endpoint("POST", "/queues/purge", purge_backlog),
     ]
 
 
@@ -147,6 +164,12 @@ def _parse_queue(fields: Mapping[str, Any]) -> DeadLetterQueue:
     if text not in set(DeadLetterQueue):
         raise InvalidEvent(f"place: {str(text)[:80]!a} is not allowed; allowed: {', '.join(DeadLetterQueue)}")
     return DeadLetterQueue(text)
+
+
+def _parse_name(queue: object) -> str:
+    if not (isinstance(queue, str) and _QUEUE_NAME.fullmatch(queue)):
+        raise InvalidEvent(f"queue: {str(queue)[:80]!a} is not allowed; allowed: a-z, 0-9, dots and hyphens")
+    return queue
 
 
 def replay_permission(event: Message) -> str:

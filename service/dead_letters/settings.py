@@ -49,12 +49,13 @@ def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with all errors."""
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
+    internal_queue = variables.text("INTERNAL_QUEUE", QUEUE)
     settings = Settings(
         log_level=variables.log_level(),
         http=read_http(variables, environment, MAX_MESSAGE_BYTES),
-        rules=(rules := _read_replay_policy(variables)),
+        rules=(rules := _read_replay_policy(variables, has_consumer=bool(internal_queue))),
         folder=(folder := _folder(variables, rules)),
-        rabbitmq=None if folder else _rabbitmq(variables),
+        rabbitmq=None if folder else _rabbitmq(variables, internal_queue),
         replay_seconds=variables.seconds("REPLAY_INTERVAL_SECONDS", 0, minimum=0),
         retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=1000),
         patience_seconds=variables.seconds("PATIENCE_SECONDS", MAX_STORE_RETRY_SECONDS, minimum=0),
@@ -88,7 +89,7 @@ def _folder(variables: Variables, rules: ReplayPolicy) -> FolderSettings | None:
     return FolderSettings(folder=folder, target_url=target, most_replays=rules.most_replays)
 
 
-def _rabbitmq(variables: Variables) -> RabbitmqSettings:
+def _rabbitmq(variables: Variables, internal_queue: str) -> RabbitmqSettings:
     server = read_server(variables)
     exchange = variables.required("DLQ_EXCHANGE", QUEUE)
     queue = variables.required("DLQ_NAME", QUEUE)
@@ -99,10 +100,11 @@ def _rabbitmq(variables: Variables) -> RabbitmqSettings:
         poison_queue=variables.text("DLQ_POISON_NAME", QUEUE) or f"{queue}-poison",
         target_exchange=variables.text("TARGET_EXCHANGE", QUEUE) or "cloud-events",
         target_queue=variables.required("TARGET_QUEUE", QUEUE),
+        internal_queue=internal_queue,
     )
 
 
-def _read_replay_policy(variables: Variables) -> ReplayPolicy:
+def _read_replay_policy(variables: Variables, *, has_consumer: bool) -> ReplayPolicy:
     default = ReplayPolicy()
     gap_ms = variables.integer("REPLAY_DELAY_MS", 100, minimum=0, maximum=60_000)
     return ReplayPolicy(
@@ -115,4 +117,5 @@ def _read_replay_policy(variables: Variables) -> ReplayPolicy:
         ),
         gap_seconds=gap_ms / 1000,
         batch=variables.integer("REPLAY_BATCH_SIZE", default.batch, minimum=1, maximum=1000),
+        has_consumer=has_consumer,
     )

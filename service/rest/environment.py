@@ -13,6 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.backlogs import DeliveryReport
 from automation.errors import PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
@@ -65,19 +66,25 @@ class EnvironmentStatus:
 
     async def _check(self) -> None:
         try:
-            states, broker, triggers, backlog, rabbitmq, (dead_letters, poison) = await asyncio.gather(
+            states, broker, triggers, (backlog, delivery), rabbitmq, depths = await asyncio.gather(
                 self._check_stores(),
                 _with_timeout(self._automation.probe_broker(), _TIMEOUT_MESSAGE),
                 _with_timeout(self._automation.observations.find_unready_triggers(), []),
-                _with_timeout(self._automation.observations.backlog(), {}),
+                asyncio.gather(
+                    _with_timeout(self._automation.observations.backlog(), {}),
+                    _with_timeout(self._read_delivery_report(), DeliveryReport()),
+                ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
                 _with_timeout(self._read_depths(), (0, 0)),
             )
+            dead_letters, poison = depths
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._latest = EnvironmentObservations(
                 away=unavailable,
                 broker=broker,
                 unready_triggers=triggers,
+                stalled_seconds=delivery.stalled_seconds,
+                alarm=delivery.alarm,
                 backlog=backlog,
                 unknown=sorted(map(str, self._automation.health_monitor.unknown)),
                 lagging=self._automation.deps.renewals.lagging,
@@ -97,6 +104,11 @@ class EnvironmentStatus:
             _with_timeout(self._automation.probe_registry(), _TIMEOUT_MESSAGE),
         )
         return {**states, "registry": registry or "ok"}
+
+    async def _read_delivery_report(self) -> DeliveryReport:
+        with contextlib.suppress(PlatformError):  # The probe reports a Broker that does not respond.
+            return await self._automation.backlogs.report() or DeliveryReport()
+        return DeliveryReport()
 
     async def _check_rabbitmq(self) -> dict[str, str]:
         """Return the state of RabbitMQ, as the dead-letter service reports it."""
@@ -136,6 +148,8 @@ def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObse
         away=observed.away,
         broker=observed.broker,
         unready_triggers=observed.unready_triggers,
+        stalled_seconds=observed.stalled_seconds,
+        alarm=observed.alarm,
         backlog={name: count for name, count in observed.backlog.items() if is_visible(name)},
         unknown=[name for name in observed.unknown if is_visible(name)],
         lagging=observed.lagging and [function for function in observed.lagging if is_visible(function.name)],

@@ -1,4 +1,4 @@
-"""Endpoints to list, get, watch and restore functions, and to read drift and replay tests."""
+"""Endpoints to list, get, watch and restore functions, purge backlogs, and read drift and replay tests."""
 
 import asyncio
 import hashlib
@@ -14,6 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
+from automation.audit_log import AuditEntry
 from automation.background.drift_checker import Restoration
 from automation.events.field_readers import OBJECT_NAME, TENANT_ID, Syntax
 from automation.events.model import EventMeta, FunctionId
@@ -29,6 +30,7 @@ from service.rest.parameters import function_from_path
 from service.routing import Endpoint
 from service.tenant_scope import select_tenant
 from service.throttle import Throttle
+from service.token_creators import UNNAMED
 
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 
@@ -93,6 +95,19 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             request, await require_function(function_from_path(request), automation.check_drift)
         )
 
+    async def purge_backlog(request: Request) -> Response:
+        description = await require_function(function_from_path(request), automation.describe)
+        function = FunctionId.from_json(description)
+        entry = AuditEntry(
+            action="backlog.purge",
+            resource_name=str(function),
+            tenant=function.third_party_id,
+            user=request.state.holder.name or UNNAMED,
+        )
+        async with automation.audit_log.record(entry):
+            queued, overflow, complete = await automation.backlogs.purge(function)
+        return JSONResponse({"purged": queued + overflow, "overflow": overflow, "complete": complete})
+
     async def trial(request: Request) -> Response:
         description = await require_function(function_from_path(request), automation.describe)
         return JSONResponse(await get_replay_test(automation, request, description))
@@ -137,6 +152,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         Endpoint("GET", FUNCTION_PATH, get_function),
         Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
         Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
+        Endpoint("DELETE", f"{FUNCTION_PATH}/backlog", purge_backlog),
         Endpoint("GET", "/unknown-functions", list_unknown),
         Endpoint("GET", RESTORE_PATH, plan_restoration),
         Endpoint("POST", RESTORE_PATH, restore),

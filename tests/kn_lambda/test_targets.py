@@ -73,6 +73,7 @@ CHANGES = {
     "diff": "hello --drift",
     "send": "order.paid {}",
     "stage delete": "qa",
+    "backlog purge": "hello",
 }
 WITHOUT_TARGET = ("init", "context", "login", "token", "env restore")
 """They change local files or the whole environment, or their result names the scope."""

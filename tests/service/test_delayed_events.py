@@ -8,7 +8,7 @@ import pytest
 
 from automation.calls.delayed_events import MAX_IMMEDIATE_EVENTS
 from automation.calls.subscribers import Subscription
-from automation.errors import DependencyUnavailable
+from automation.errors import BacklogFull, DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.outbox.outbox import EventRejected
 from components.settings.tenants import TenantSettings
@@ -129,6 +129,18 @@ async def test_another_replica_continues_after_an_outage_of_the_broker(world):
 
     assert len({event["id"] for event in world.starts.sent}) == len(set(published(world, "shop"))) == 400
     assert stored(world) == []
+
+
+async def test_events_stay_stored_while_a_backlog_is_full(world):
+    await respond(world, "shop", MAX_IMMEDIATE_EVENTS + 5)
+    world.starts.error = BacklogFull(3)
+    await wait(world, 0.5)
+    world.starts.error = None
+
+    await wait(world, 2)
+    assert (len(published(world, "shop")), len(stored(world))) == (MAX_IMMEDIATE_EVENTS, 1)
+    await wait(world, 1)
+    assert (published(world, "shop"), stored(world)) == ([*range(MAX_IMMEDIATE_EVENTS + 5)], [])
 
 
 async def test_event_that_the_broker_rejects_does_not_block_the_backlog(world):

@@ -63,6 +63,7 @@ REQUIRED_PERMISSIONS = {
         POST /console/changes
     """,
     "operate": """
+        DELETE /functions/{third_party_id}/{parser_id}/backlog
         POST /functions/{third_party_id}/{parser_id}/drift
         POST /functions/{third_party_id}/{parser_id}/restore
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/check
@@ -151,6 +152,7 @@ REJECTED_CALLERS = (
     "forged session",
 )
 PATH_PARAMETERS = {
+    "queue": "lambda-acme-hello",
     "third_party_id": "acme",
     "parser_id": "hello",
     "revision": "1",
@@ -468,6 +470,7 @@ async def test_dead_letter_service_routes(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
+    wanted |= {"GET /queues/{queue}": "read", "POST /queues/purge": "operate"}
     wanted |= {
         name: permission
         for name, permission in required_permissions(names_of(route_policy.CONTROL_PLANE_ROUTES)).items()

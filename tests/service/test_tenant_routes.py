@@ -89,7 +89,11 @@ async def request_route(app, policy, headers, ids):
     """Return the status and text of a route's response, without the IDs that the request itself named."""
     port = Port.HTTPS if Port.HTTPS in policy.ports else policy.ports[0]
     base_url = f"{'https' if port is Port.HTTPS else 'http'}://service:{port:d}"
-    path = re.sub("{(.+?)}", lambda parameter: (SCHEMA | ids)[parameter[1]], policy.path)
+    path = re.sub(
+        "{(.+?)}",
+        lambda parameter: (SCHEMA | {"queue": "lambda-shop-hello"} | ids)[parameter[1]],
+        policy.path,
+    )
     options = {
         kind: {
             name: value.format(**ids) if isinstance(value, str) else value for name, value in values.items()

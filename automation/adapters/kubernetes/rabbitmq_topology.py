@@ -6,6 +6,7 @@ from typing import Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
 from automation.functions.pod_status import condition
+from components.manifests.broker import name_queue
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
 from kn_common.kubernetes_client.rest import NotFound
@@ -31,6 +32,15 @@ class KubernetesTopology(NamespaceClient):
                 if condition(resource, "Ready").get("status") == "False"
             ]
         return []
+
+    def list_trigger_queues(self, trigger: str) -> list[str]:
+        # eventing-rabbitmq's label (pkg/rabbit/labels.go). The names end with the Broker's UID.
+        path, labels = (
+            self._path("/apis/rabbitmq.com/v1beta1", "queues"),
+            f"eventing.knative.dev/trigger={trigger}",
+        )
+        names = (queue["spec"]["name"] for queue in self._list(path, labels))
+        return [name for name in names if name.startswith(name_queue(self._namespace, trigger, ""))]
 
     def retry_declaration(self, undeclared: str) -> None:
         now = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")

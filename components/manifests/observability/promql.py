@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.rabbitmq_topology import FORWARDING_QUEUES
+from components.manifests.rabbitmq_topology import FORWARDING_QUEUES, backlog_queue
 
 SERVICE_JOB: Final = "knative-lambda-builder"
 """The control plane's Service. Prometheus uses its name as `job`."""
@@ -120,16 +120,23 @@ class Scope:
 
     @property
     def consumed_queues(self) -> str:
-        """Regular expression of the queues that need a consumer: of Triggers, publishers and the Broker."""
+        """Regular expression of the queues that need a consumer: of Triggers, publishers and the Broker.
+
+        It omits `backlog_queues`, from which the consumer pulls without a subscription. RE2 has no lookahead.
+        """
         return (
-            rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}(-backlog-.+)?|"
+            rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}(-backlog-[^o].*)?|"
             rf"{self._broker_dead_letter_queue}"
         )
+
+    def backlog_queues(self, subscribers: str = ".+") -> str:
+        """Return a regular expression of the consumer's queues for the backlogs of subscribers."""
+        return backlog_queue(f"lambda-events-{self.environment}", subscribers)
 
     @property
     def trigger_queues(self) -> str:
         """Regular expression of the queues with events to deliver, including forwarding queues."""
-        return "|".join((self.consumed_queues, *FORWARDING_QUEUES))
+        return "|".join((self.consumed_queues, self.backlog_queues(), *FORWARDING_QUEUES))
 
     @property
     def poison_queue(self) -> str:

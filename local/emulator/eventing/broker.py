@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from functools import partial
@@ -29,7 +30,8 @@ class TriggerQueue:
 
     def __init__(self, deliver: Callable[[int, Message, Route], Coroutine[Any, Any, None]]) -> None:
         self._deliver = deliver
-        self._waiting: deque[tuple[int, Message]] = deque()
+        self._waiting: deque[tuple[int, Message, float]] = deque()
+        """Each message with its number and the monotonic time at which it was queued."""
         self._running: dict[asyncio.Task[None], int] = {}
         self._route: Route | None = None
         self._parallelism = 1
@@ -37,7 +39,7 @@ class TriggerQueue:
 
     def put(self, number: int, message: Message) -> None:
         """Queue a message. It is dispatched immediately if the limit allows it."""
-        self._waiting.append((number, message))
+        self._waiting.append((number, message, time.monotonic()))
         self._dispatch()
 
     def configure(self, route: Route | None, parallelism: int) -> None:
@@ -62,11 +64,27 @@ class TriggerQueue:
         self._closed = True
         for task in self._running:
             task.cancel()
-        return [*self._running.values(), *(number for number, _ in self._waiting)]
+        return [*self._running.values(), *self.purge()]
+
+    def purge(self) -> list[int]:
+        """Drop the messages that wait, and return their numbers."""
+        numbers = [number for number, _, _ in self._waiting]
+        self._waiting.clear()
+        return numbers
+
+    def describe_backlog(self) -> Json | None:
+        """Return the size and age of the messages that wait, or None if there are none."""
+        if not self._waiting:
+            return None
+        return {
+            "events": len(self._waiting),
+            "age_seconds": time.monotonic() - self._waiting[0][2],
+            "full": False,
+        }
 
     def _dispatch(self) -> None:
         while self._waiting and len(self._running) < self._parallelism and self._route and not self._closed:
-            number, message = self._waiting.popleft()
+            number, message, _ = self._waiting.popleft()
             task = asyncio.create_task(self._deliver(number, message, self._route))
             self._running[task] = number
             task.add_done_callback(self._end_delivery)
@@ -137,6 +155,19 @@ class BrokerQueues:
         if (queue := self._queues.pop(name, None)) is not None:
             for number in queue.discard():
                 self._journal.ack(number, name)
+
+    def describe_backlogs(self) -> Json:
+        """Return the backlogs of all Triggers, in the format of the platform's consumer."""
+        backlogs = ((name, queue.describe_backlog()) for name, queue in self._queues.items())
+        entries = [{"name": name, **backlog} for name, backlog in backlogs if backlog]
+        return {"stalled_seconds": 0.0, "alarm": "", "backlogs": entries}
+
+    def purge(self, name: str) -> int:
+        """Drop the messages that wait for a Trigger, and return their number. Raises OSError."""
+        numbers = self._queues[name].purge() if name in self._queues else []
+        for number in numbers:
+            self._journal.ack(number, name)
+        return len(numbers)
 
     async def close(self, *, grace_seconds: float) -> None:
         """Shut down gracefully. The next process delivers the pending messages."""

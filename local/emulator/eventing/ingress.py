@@ -4,9 +4,15 @@ POST /{namespace}/{broker}   an event, or a batch of them, for a broker; 202 whe
 POST /dead-letters           an event for the built-in dead letter store
 GET  /dead-letters           all of them, as a JSON array
 GET  /healthz                200
+
+The platform's own routes, in place of access to RabbitMQ:
+
+GET    /{namespace}/{broker}/backlogs             the size and age of each Trigger's backlog
+DELETE /{namespace}/{broker}/backlogs/{trigger}   purges one
 """
 
 import logging
+import re
 from collections.abc import Mapping
 
 from aiohttp import web
@@ -18,6 +24,7 @@ from local.emulator.eventing.messages import InvalidEventError, decode
 from local.emulator.http_server import read_at_most, send_continue
 
 _log = logging.getLogger(__name__)
+_BACKLOGS = re.compile(r"/([^/]+)/([^/]+)/backlogs(?:/([^/]+))?")
 
 
 class Ingress:
@@ -47,6 +54,11 @@ class Ingress:
             return web.json_response(self._dead_letters.documents())
         if path in ("/healthz", "/health"):
             return web.Response(text="ok\n")
+        if (match := _BACKLOGS.fullmatch(path)) and (queues := self._brokers.get((match[1], match[2]))):
+            if request.method == "GET" and not match[3]:
+                return web.json_response(queues.describe_backlogs())
+            if request.method == "DELETE" and match[3]:
+                return web.json_response({"purged": queues.purge(match[3])})
         if request.method == "OPTIONS":
             # Respond to the handshake of the CloudEvents webhook specification as Knative does.
             webhook = {"WebHook-Allowed-Origin": "*", "WebHook-Allowed-Rate": "*"}

@@ -283,6 +283,14 @@ def test_unreachable_cluster_is_unavailable(server, faults, closed, tmp_path):
         logs.read("pod", since=0, tail=0, limit=1000, previous=False)
 
 
+def test_finds_the_queues_of_a_trigger(server, closed):
+    items = [{"spec": {"name": name}} for name in ("own.lambda-a-b.1f", "t.own.lambda-a-b.dlq.2e")]
+    server.answers = [Response(200, {"metadata": {}, "items": items})]
+    topology = closed(KubernetesTopology(settings(namespace="own", kubeconfig=server.kubeconfig())))
+    assert topology.list_trigger_queues("lambda-a-b") == ["own.lambda-a-b.1f"]
+    assert server.requests[-1].query["labelSelector"] == "eventing.knative.dev/trigger=lambda-a-b"
+
+
 def test_retries_failed_topology_objects(server, closed):
     ready, failed = ([{"type": "Ready", "status": status}] for status in ("True", "False"))
     states = {"new": [], "good": ready, "bad": failed}

@@ -21,6 +21,7 @@ CONSUMERS = "rabbitmq_detailed_queue_consumers"
 BACKLOGS = ((CRITICAL, 1000, "5m"), (WARNING, 100, "10m"))
 """Backlog thresholds as (severity, queued events, duration)."""
 
+_STALLED_SECONDS = 60
 _LIST_DEAD_LETTERS = "kn-lambda dlq ls"
 
 
@@ -45,7 +46,8 @@ def queued_events(scope: Scope) -> str:
     consumers = with_label_from_queue(_consumers(scope), "trigger", r"(.+)\.[^.]+")
     replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0)"
     depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)}) unless on (queue) {replaced}"
-    return with_label_from_queue(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
+    depth = with_label_from_queue(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
+    return with_label_from_queue(depth, "function", scope.backlog_queues(f"({FUNCTION}.+)"))
 
 
 def _consumers(scope: Scope) -> str:
@@ -80,6 +82,16 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             "be lost.",
             command=scope.pods("{{ $labels.component }}"),
         )
+    stalled = scope.ours("knative_lambda_consumer_stalled_seconds", f'job="{CONSUMER_JOB}"')
+    yield Alert(
+        name="DeliveryStalled",
+        when=f"max({stalled}) > {_STALLED_SECONDS}",
+        lasts="1m",
+        severity=CRITICAL,
+        summary="Events are waiting, but the consumer has made no progress for "
+        "{{ $value | humanizeDuration }}.",
+        command=scope.kubectl("logs --tail=50 -l app.kubernetes.io/component=consumer"),
+    )
     events, broken = queued_events(scope), scope.service("knative_lambda_broken_functions")
     pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
     yield Alert(

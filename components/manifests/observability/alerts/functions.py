@@ -73,7 +73,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             lasts=lasts,
             severity=severity,
             summary=f"{{{{ $value }}}} events are queued for {NAME}, which processes them more slowly "
-            "than they arrive.",
+            f"than they arrive. {_describe_backlog_age(scope)}",
             command=GET,
         )
     # A quantile never exceeds the last bucket's bound, so compare counts to detect a median above it.
@@ -119,6 +119,14 @@ def several_fail(scope: Scope, window: str) -> str:
     """Return a condition: invocations of more than two functions failed within the window."""
     failed = f"max_over_time({scope.service('knative_lambda_failed_calls')}[{window}])"
     return f"count(max by (function) ({failed}) >= {_MIN_FAILURES}) >= {_MIN_FAILING_FUNCTIONS}"
+
+
+def _describe_backlog_age(scope: Scope) -> str:
+    """Return a sentence about the age of a function's backlog, which only the consumer knows."""
+    age = scope.ours("knative_lambda_backlog_age_seconds", 'function="%s"')
+    known = "The oldest has waited for {{ . | first | value | humanizeDuration }}."
+    lookup = "{{ with printf `max(" + age + ")` $labels.function | query }}"
+    return lookup + known + "{{ else }}Their age is unknown.{{ end }}"
 
 
 def _max_by_function(series: str) -> str:

@@ -295,6 +295,24 @@
   labels: {component: dead-letters}
   fires: ["Prometheus cannot scrape any pod of dead-letters. Events sent to it may be lost."]
   next: kubectl -n knative-lambda-dev get deployments,pods -l app.kubernetes.io/component=dead-letters
+- alert: DeliveryStalled
+  case: one replica makes no progress
+  series:
+    knative_lambda_consumer_stalled_seconds{$ours,job="knative-lambda-consumer",pod="1"}: (60|90)x10
+    knative_lambda_consumer_stalled_seconds{$ours,job="knative-lambda-consumer",pod="2"}: 0x10
+  at: 1m
+  fires: ["Events are waiting, but the consumer has made no progress for 1m 30s."]
+  next: kubectl -n knative-lambda-dev logs --tail=50 -l app.kubernetes.io/component=consumer
+- alert: RabbitMQNoConsumers
+  case: the consumer is gone; it never subscribes to the queue of a backlog
+  series:
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev-backlog-internal"}: (1|0)x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-internal"}: 3x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev-backlog-of-lambda-a-b"}: 0x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-lambda-a-b"}: 3x10
+  at: 2m
+  labels: {queue: lambda-events-dev-backlog-internal}
+  fires: ["Queue lambda-events-dev-backlog-internal has no consumer, and 3 events are waiting."]
 - alert: RabbitMQNoConsumers
   case: a Trigger's dispatcher is gone, events wait, no later Broker has replaced it, and its function starts
   series:
@@ -329,6 +347,15 @@
   at: 5m
   labels: {queue: knative-lambda-dev.knative-lambda-foreign-events.1f}
   fires: ["1001 events are waiting in queue knative-lambda-dev.knative-lambda-foreign-events.1f."]
+- alert: RabbitMQQueueBacklog
+  severity: warning
+  case: a route of the control plane has a backlog in the consumer
+  series:
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-custom-events"}: (100|101)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-lambda-a-b"}: 2000x20
+  at: 10m
+  labels: {queue: lambda-events-dev-backlog-of-custom-events}
+  fires: ["101 events are waiting in queue lambda-events-dev-backlog-of-custom-events."]
 - alert: RabbitMQQueueBacklog
   severity: warning
   case: more than a hundred events wait
@@ -445,7 +472,21 @@
     up{$ours,$ab,pod="1..2"}: 1x20
   at: 5m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["1001 events are queued for a/b, which processes them more slowly than they arrive."]
+  fires: ["1001 events are queued for a/b, which processes them more slowly than they arrive. Their age is unknown."]
+  next: kn-lambda describe a/b
+- alert: FunctionBacklog
+  severity: critical
+  case: the consumer has a queue for the function, and its replicas know the age
+  series:
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-lambda-a-b"}: (1000|1001)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-custom-events"}: 2000x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-internal"}: 2000x20
+    knative_lambda_backlog_age_seconds{$ours,function="lambda-a-b",pod="1..2"}: 150x20
+    knative_lambda_backlog_age_seconds{$ours,function="lambda-c-d",pod="1"}: 900x20
+    up{$ours,$ab,pod="1"}: 1x20
+  at: 5m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["1001 events are queued for a/b, which processes them more slowly than they arrive. The oldest has waited for 2m 30s."]
   next: kn-lambda describe a/b
 - alert: FunctionBacklog
   severity: warning
@@ -454,7 +495,7 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (100|101)x20
   at: 10m
   labels: {function: lambda-a-b}
-  fires: ["101 events are queued for lambda-a-b, which processes them more slowly than they arrive."]
+  fires: ["101 events are queued for lambda-a-b, which processes them more slowly than they arrive. Their age is unknown."]
   next: kn-lambda ls
 - alert: ParserConsistentlySlow
   case: most calls of ten minutes take longer than half a minute; Prometheus 2 and 3 write the bound differently

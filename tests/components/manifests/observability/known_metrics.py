@@ -56,7 +56,10 @@ DEAD_LETTERS = {
 }
 """The dead letter handler's queried metrics, with their target labels."""
 
-FOREIGN = {**DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **RABBITMQ, **PROMETHEUS}
+CONSUMER = {"knative_lambda_consumer_stalled_seconds": {"job", "namespace"}}
+"""The consumer's queried metrics, with their target labels."""
+
+FOREIGN = {**CONSUMER, **DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **RABBITMQ, **PROMETHEUS}
 """The labels of third-party metrics, by metric name."""
 
 TARGET_LABELS = {"job", "namespace", "pod", "instance", "function", "name"}

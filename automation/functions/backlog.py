@@ -1,0 +1,55 @@
+"""A function's backlog: the events that wait for it."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, fields
+from typing import Final, Self
+
+from automation.functions import texts
+from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
+
+LARGE_EVENTS: Final = 100
+"""A larger backlog is reported, as by the alerts."""
+_OLD_SECONDS: Final = 60
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backlog:
+    """The size and age of a backlog. A figure that is None is unknown."""
+
+    events: int | None = 0
+    age_seconds: float | None = None
+    """How long the oldest event has waited."""
+    full: bool = False
+    """Whether senders get 429."""
+    error: str | None = None
+    """Why the size is unknown."""
+
+    @classmethod
+    def from_json(cls, document: Json) -> Self:
+        """Return the backlog in a status. Fields of later releases are ignored."""
+        return cls(**{field.name: document[field.name] for field in fields(cls)})
+
+    def __str__(self) -> str:
+        if self.events is None:
+            return f"unknown ({self.error})"
+        if not self.events:
+            return "empty"
+        age = (
+            "unknown age" if self.age_seconds is None else f"oldest {texts.format_seconds(self.age_seconds)}"
+        )
+        return f"{texts.pluralize(self.events, 'event')}, {age}" + (", full" if self.full else "")
+
+
+def backlog_conditions(name: str, backlog: Backlog | None) -> Iterator[Condition]:
+    """Yield a condition if a function's backlog is large, old or full."""
+    if not (backlog and backlog.events):
+        return
+    if backlog.full or backlog.events > LARGE_EVENTS or (backlog.age_seconds or 0) >= _OLD_SECONDS:
+        yield Condition(
+            reason=Reason.BACKLOG,
+            level=Level.WAITS,
+            title="The backlog is full, so senders get 429" if backlog.full else "Events are waiting",
+            cause=str(backlog).removesuffix(", full"),
+            note="If invocations succeed, raise maxReplicas or containerConcurrency in spec.scaling.",
+            remedies=(Remedy(label="Purge the backlog", command=f"backlog purge {name}"),),
+        )

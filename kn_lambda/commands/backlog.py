@@ -1,0 +1,29 @@
+"""`backlog purge`: delete the events that wait for a function. `describe` shows them."""
+
+from argparse import Namespace
+
+from automation.functions.backlog import Backlog
+from automation.functions.texts import pluralize
+from kn_lambda.client import connect_service, function_path
+from kn_lambda.dry_runs import print_dry_run, require_permission
+from kn_lambda.output import Output, sanitize
+from kn_lambda.prompts import confirm
+
+
+def purge(args: Namespace, output: Output) -> None:
+    """Delete a function's backlog, with its overflow in the dead-letter queue."""
+    with connect_service(args) as service:
+        name = service.qualify_name(args.name)
+        backlog = service.get(function_path(name)).get("status", {}).get("backlog")
+        require_permission(service, "operate")
+        size = f" ({sanitize(str(Backlog.from_json(backlog)))})" if backlog else ""
+        subject = f"the backlog of {name}{size} and its overflow in the dead-letter queue"
+        if args.plan:
+            print_dry_run(output, f"{subject} would be deleted", name, backlog=backlog)
+            return
+        confirm(f"permanently delete {subject}", args, output)
+        result = service.request("DELETE", function_path(name, "backlog")).json()
+    overflow = f", {result['overflow']:,} of them from the dead-letter queue" if result["overflow"] else ""
+    output.result(result, f"{pluralize(result['purged'], 'event')} deleted{overflow}", [name])
+    if not result["complete"]:
+        output.warn("the dead-letter queue is too large to read at once; run the command again for the rest")
