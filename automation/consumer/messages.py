@@ -9,7 +9,13 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
-from automation.dead_letters.model import REJECTION_ATTRIBUTE, DeadLetter, Message, structured_attributes
+from automation.dead_letters.model import (
+    REJECTION_ATTRIBUTE,
+    ROUTE_HEADER,
+    DeadLetter,
+    Message,
+    structured_attributes,
+)
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
 from automation.events.trace_context import CORRELATION_HEADER
@@ -21,8 +27,6 @@ _DATA_TYPE: Final = "datacontenttype"
 _FORWARDED: Final = frozenset((*TRACE, CORRELATION_HEADER))
 _NEEDS_QUOTING: Final = re.compile(f"[^{re.escape(UNQUOTED)}]")
 
-ROUTE_HEADER: Final = "x-consumer-route"
-"""Restricts the copy of an event to the one destination that has not received it yet."""
 UNSTORED_HEADER: Final = "x-consumer-unstored"
 """Marks a failed event for which the dead-letter queue had no room."""
 _SINCE_HEADER: Final = "x-consumer-since"

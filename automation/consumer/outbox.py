@@ -20,6 +20,7 @@ from automation.consumer.replica import Replica
 from automation.consumer.routes import Destination
 from automation.dead_letters.model import (
     REJECTED,
+    ROUTE_HEADER,
     Message,
     failure_attributes,
     parse_dead_letter,
@@ -107,6 +108,7 @@ class Outbox:
             stored = to_stored_message(
                 with_failure(event, failure), retries=retries, most_replays=config.most_replays, now=now
             )
+            stored = replace(stored, headers={**stored.headers, ROUTE_HEADER: destination.route})
         try:
             await self._replica.publisher.publish(stored, config.dead_letter_exchange, mandatory=True)
         except (QueueFull, ValueError):

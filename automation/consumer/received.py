@@ -10,7 +10,7 @@ from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.outbox import Outbox
 from automation.consumer.routes import Destination, Routes
-from automation.dead_letters.model import Message
+from automation.dead_letters.model import ROUTE_HEADER, Message
 
 logger = logging.getLogger(__name__)
 
@@ -30,7 +30,7 @@ class Received(NamedTuple):
 
     def find_destinations(self, routes: Routes, attributes: Mapping[str, str]) -> list[Destination]:
         """Return the receivers that have not got the event yet."""
-        only_route = self.message.headers.get(messages.ROUTE_HEADER)
+        only_route = self.message.headers.get(ROUTE_HEADER)
         return [each for each in routes.destinations(attributes) if only_route in (None, each.route)]
 
 

@@ -1,14 +1,21 @@
 """The dead-letter service counts and purges backlogs, and replays overflow, with a real RabbitMQ."""
 
+import contextlib
 from dataclasses import replace
 from functools import partial
 
 import pytest
 
+from automation.adapters.http.delivery_reports import HttpDeliveryReports
+from automation.adapters.http.event_sinks import HttpSink
+from automation.errors import BacklogFull
+from automation.outbox.cloudevents import structured
 from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import backlog_queue, internal_queue
 from tests.rabbitmq.conftest import ARGS, Operator
+from tests.rabbitmq.senders import path
 from tests.rabbitmq.sinks import ids, list_dead_letters
+from tests.rabbitmq.test_consumer_overload import flood, limit  # noqa: F401 - fixtures
 from tests.waiting import eventually
 
 INTERNAL = internal_queue(ARGS.events_queue)
@@ -78,3 +85,61 @@ def test_replays_to_the_events_queue_until_the_internal_queue_exists(start_handl
     eventually(lambda: len(taker) == 30)
     assert [event for event in taker if "ce-replaycount" in event.headers] == []
     assert handler.metric('dlq_replay_failure_total{category="transient"}') == 0
+
+
+@pytest.fixture
+def overflowing(replica, subscriber, flood, limit):  # noqa: F811
+    """Returns a consumer whose function `slow` hangs with 100 events, of which its backlog holds a few."""
+
+    def start(**limits):
+        for name, length in {"backlogs and retries": 10, **limits}.items():
+            limit(name, length)
+        subscriber.settings["slow"] = {"concurrency": 1, "durable": False}
+        subscriber.hold(path("slow"))
+        consumer = replica(SUBSCRIBER_TYPES=START_EVENT)
+        consumer.accepted = flood(START_EVENT, "slow", 100)
+        eventually(lambda: subscriber.paths.count("/") or subscriber.running["/"])
+        return consumer
+
+    return start
+
+
+@pytest.mark.parametrize("limits", [{}, {"dead letters": 20}], ids=["stored", "rejected"])
+def test_all_overflow_is_delivered_once(limits, overflowing, start_handler, subscriber):
+    consumer = overflowing(**limits)
+    handler = start_handler(REPLAY_INTERVAL_SECONDS="0.2")
+    eventually(lambda: handler.metric('dlq_replay_success_total{category="transient"}') > 150)
+
+    subscriber.release_all()
+
+    def received(receiver):
+        return sorted(
+            seen[0] for at, seen in zip(subscriber.paths, subscriber.seen, strict=False) if at == receiver
+        )
+
+    eventually(lambda: received(path("slow")) == sorted(consumer.accepted))
+    eventually(
+        lambda: received("/") == sorted(consumer.accepted)
+    )  # The control plane's copy is not repeated.
+    assert [headers for _, _, headers, _ in subscriber.seen if "ce-replaycount" in headers] == []
+
+
+def test_control_plane_sees_a_full_backlog_until_it_is_purged(overflowing, start_handler, subscriber):
+    url, handler = str(overflowing().client.base_url), start_handler()
+    event = {"id": "late", "source": "network.notifi.acme", "type": START_EVENT, "subject": "slow"}
+    with (
+        contextlib.closing(HttpDeliveryReports(url)) as reports,
+        contextlib.closing(HttpSink(url, 10)) as sink,
+    ):
+        eventually(lambda: len(subscriber.delivered()) == 100)
+        backlog = eventually(
+            lambda: reports.read().backlogs.get("lambda-acme-slow"), until=lambda it: it and it.full
+        )
+        with pytest.raises(BacklogFull):
+            sink.send(structured(event, has_sender=True))
+
+        body = {"function": "acme/slow", "queues": [QUEUES[0]]}
+        report = handler.api_request("POST", "/queues/purge", json=body).json()
+
+        assert (backlog.age_seconds is not None, report["queued"] + report["overflow"]) == (True, 99)
+        eventually(lambda: "lambda-acme-slow" not in reports.read().backlogs)

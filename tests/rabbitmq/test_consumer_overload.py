@@ -7,6 +7,7 @@ import aio_pika
 import pytest
 
 from components.manifests.function import START_EVENT
+from components.manifests.rabbitmq_topology import internal_queue
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.senders import decide, invoke, list_backlogs, path, post
 from tests.waiting import eventually
@@ -87,7 +88,7 @@ def test_full_queues_stop_no_other_function(replica, start, subscriber, limit, f
     eventually(lambda: status == 503 or "other" in subscriber.delivered())
 
     subscriber.release_all()
-    start(REPLAY_INTERVAL_SECONDS="1")
+    start(REPLAY_INTERVAL_SECONDS="1", INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
     eventually(lambda: set(accepted) <= set(subscriber.delivered()), 120)
     eventually(lambda: post(consumer, "later", subject="busy") and "later" in subscriber.delivered())
 

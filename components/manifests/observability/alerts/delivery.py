@@ -41,11 +41,15 @@ def queued_events(scope: Scope) -> str:
     """Return the queued events by `queue`, and by `function` for a function's queue.
 
     A replaced Broker leaves its queues behind. They are excluded if another queue of the same Trigger has a
-    consumer.
+    consumer. So is the one message with which the consumer's leader records the backlogs.
     """
     consumers = with_label_from_queue(_consumers(scope), "trigger", r"(.+)\.[^.]+")
     replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0)"
-    depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)}) unless on (queue) {replaced}"
+    idle_leader = (
+        f"({scope.broker(DEPTH, f'lambda-events-{scope.environment}-backlog-internal-leader')} == 1)"
+    )
+    depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)})"
+    depth += f" unless on (queue) ({replaced} or {idle_leader})"
     depth = with_label_from_queue(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
     return with_label_from_queue(depth, "function", scope.backlog_queues(f"({FUNCTION}.+)"))
 

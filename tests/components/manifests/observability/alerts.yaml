@@ -304,8 +304,10 @@
   fires: ["Events are waiting, but the consumer has made no progress for 1m 30s."]
   next: kubectl -n knative-lambda-dev logs --tail=50 -l app.kubernetes.io/component=consumer
 - alert: RabbitMQNoConsumers
-  case: the consumer is gone; it never subscribes to the queue of a backlog
+  case: the consumer is gone; it never subscribes to the queue of a backlog, and its leader's record is no event
   series:
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev-backlog-internal-leader"}: 0x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-internal-leader"}: 1x10
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev-backlog-internal"}: (1|0)x10
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-internal"}: 3x10
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev-backlog-of-lambda-a-b"}: 0x10
