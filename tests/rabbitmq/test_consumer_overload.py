@@ -88,7 +88,11 @@ def test_full_queues_stop_no_other_function(replica, start, subscriber, limit, f
     eventually(lambda: status == 503 or "other" in subscriber.delivered())
 
     subscriber.release_all()
-    start(REPLAY_INTERVAL_SECONDS="1", INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
+    start(
+        REPLAY_INTERVAL_SECONDS="1",
+        REPLAY_FIRST_WAIT_SECONDS="0",
+        INTERNAL_QUEUE=internal_queue(ARGS.events_queue),
+    )
     eventually(lambda: set(accepted) <= set(subscriber.delivered()), 120)
     eventually(lambda: post(consumer, "later", subject="busy") and "later" in subscriber.delivered())
 
