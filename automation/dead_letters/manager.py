@@ -19,6 +19,7 @@ from automation.dead_letters.model import (
     QueueSession,
     QueueSessions,
     ReplayRejected,
+    ReplayTargetFull,
     SelectedMessage,
     Visit,
 )
@@ -370,7 +371,7 @@ class DeadLetterManager:
         except NotAllowed as error:
             report.denied.append({**ids, "error": str(error)})
         except (NotReplayable, ReplayRejected) as error:
-            if stored.is_overflow and isinstance(error, ReplayRejected):  # It only has to wait longer.
+            if stored.is_overflow and isinstance(error, ReplayTargetFull):  # It only has to wait longer.
                 report.stopped = str(error)
                 return
             self._metrics.count_replay(stored.category, "failure")

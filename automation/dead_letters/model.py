@@ -411,6 +411,10 @@ class ReplayRejected(DependencyUnavailable):
     """The replay target rejects this event or all events. The dead letter was not changed."""
 
 
+class ReplayTargetFull(ReplayRejected):
+    """The replay target has no room now."""
+
+
 class DeadLetterStore(Protocol):
     """The dead letter store."""
 

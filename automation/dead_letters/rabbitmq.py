@@ -28,6 +28,7 @@ from automation.dead_letters.model import (
     QueueSession,
     ReplayRejected,
     ReplayTarget,
+    ReplayTargetFull,
     SelectedMessage,
     Visit,
     last_death,
@@ -441,7 +442,7 @@ class RabbitmqSession:
         except PublishError:
             raise ReplayRejected(f"no queue is bound to event type {message.routing_key[:128]!a}") from None
         except DeliveryError:
-            raise ReplayRejected("the target queue is full") from None
+            raise ReplayTargetFull("the target queue is full") from None
         await self.delete(selected)
 
     async def delete(self, selected: SelectedMessage) -> None:

@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import json
 from collections import Counter
 from dataclasses import replace
 from unittest.mock import Mock
@@ -13,7 +14,7 @@ from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
 from automation.dead_letters.model import Visit
 from automation.dead_letters.overflow import FIRST_WINDOW, MIN_WINDOW, RENEWAL_AGE
 from components.manifests.function import START_EVENT
-from tests.automation.dead_letters.test_dead_letters import binary
+from tests.automation.dead_letters.test_dead_letters import binary, structured
 from tests.automation.tables import cases
 
 REJECTED = {"x-death": [{"reason": "rejected"}]}
@@ -111,12 +112,19 @@ async def test_overflow_is_renewed_before_it_expires():
     assert [letter for letter in queues.letters if now - letter.timestamp >= RENEWAL_AGE] == []
 
 
-@cases(("waiting", 101), ("error", model.ReplayRejected("the target queue is full")))
+@cases(("waiting", 101), ("error", model.ReplayTargetFull("the target queue is full")))
 async def test_busy_target_is_not_a_failure(name, value):
     queues = Queues(many("f", 3), f=3)
     setattr(queues, name, value)
     report = await queues.manager.replay_overflow()
     assert (bool(report.stopped), report.failed, queues.metrics.count_replay.called) == (True, [], False)
+
+
+async def test_overflow_that_cannot_be_published_is_set_aside():
+    queues = Queues(many("f", 1))
+    queues.error = model.ReplayRejected("it is too large")
+    first, second = [await queues.manager.replay_overflow() for _ in range(2)]
+    assert (len(first.failed), first.stopped, second.is_empty) == (1, None, True)
 
 
 async def test_scheduled_replay_does_not_wait_for_the_first_delay():
@@ -128,6 +136,15 @@ def test_overflow_never_becomes_poison():
     message = overflow("f", replaycount="3")
     assert (message.routing_key, describe(message).category) == ("dlq.parser.start", "transient")
     assert views.to_replay_message(message, describe(message)).headers["ce-replaycount"] == "3"
+
+
+def test_structured_overflow_is_replayed_as_it_was_sent():
+    letter = structured(time="2026-01-31T12:00:00Z", data={"order": 17})
+    failed = model.with_failure(letter, model.failure_attributes(429, "http://f", b""))
+    message = model.to_stored_message(
+        failed, retries=0, most_replays=3, now=datetime.datetime.now(datetime.UTC)
+    )
+    assert json.loads(views.to_replay_message(message, describe(message)).body) == json.loads(letter.body)
 
 
 def test_429_of_the_receiver_itself_is_a_failure():
