@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from automation import large_payloads
 from automation.calls import routing_decisions
 from automation.consumer import messages
 from automation.consumer.function_responses import check_response
@@ -59,34 +58,31 @@ class Attempts:
             except DependencyUnavailable as error:
                 return HttpResponse(error.status, {}, error.message.encode())
         reply = messages.reply_message(response.headers, response.body, self._replica.system.now())
-        if can_publish and reply and not await self._route_reply(reply):
-            await self._publish(reply)
+        if can_publish and reply:
+            if await self._is_unsubscribed(reply):
+                self._replica.metrics.count_dropped()
+            else:
+                await self._publish(reply)
         return response
 
-    async def _route_reply(self, reply: Message) -> bool:
-        """Process a reply without RabbitMQ, if that is possible. Most replies have no subscriber."""
+    async def _is_unsubscribed(self, reply: Message) -> bool:
+        """Return whether a reply is known to have no receiver, as is usual."""
         routes, system = self._config.routes, self._replica.system
         if self._config.is_draining or messages.is_structured_message(reply):
             return False
         attributes = messages.event_attributes(reply)
-        if routes.destinations(attributes) != [routes.custom_events]:
+        if [destination.route for destination in routes.destinations(attributes)] != [CUSTOM_EVENTS]:
             return False
-        functions: tuple[FunctionId, ...] = ()
-        if not self.subscriptions.has_no_subscribers(attributes):
-            is_small = len(reply.body) <= large_payloads.SHORT_BYTES
-            routable = parse_routable(messages.request_headers(reply), reply.body if is_small else b"")
-            if not routable or system.monotonic() < self._routes_replies_at:
-                return False
-            destination = routes.custom_events._replace(timeout_seconds=_REPLY_ROUTING_SECONDS)
-            response, functions = await self._find_subscribers(routable, reply.body, destination)
-            if not response.status:
-                self._routes_replies_at = system.monotonic() + _REPLY_ROUTING_PAUSE_SECONDS
-            if not response.is_success or (functions and not is_small):
-                return False
-            await self._start_subscribers(routable, functions)
-        if not functions:
-            self._replica.metrics.count_dropped()
-        return True
+        if self.subscriptions.has_no_subscribers(attributes):
+            return True
+        routable = parse_routable(messages.request_headers(reply), b"")
+        if not routable or system.monotonic() < self._routes_replies_at:
+            return False
+        destination = routes.custom_events._replace(timeout_seconds=_REPLY_ROUTING_SECONDS)
+        response, functions = await self._find_subscribers(routable, reply.body, destination)
+        if not response.status:
+            self._routes_replies_at = system.monotonic() + _REPLY_ROUTING_PAUSE_SECONDS
+        return response.is_success and not functions
 
     async def _find_subscribers(
         self, routable: RoutableEvent, body: bytes, destination: Destination

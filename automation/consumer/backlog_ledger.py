@@ -1,16 +1,16 @@
 """Estimates the size and the age of a backlog, because RabbitMQ reports only its length."""
 
-from collections import deque
 from dataclasses import dataclass
 from typing import Final
 
 from automation.consumer.backlogs import Backlog
-from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 _FULL_SHARE: Final = 0.8
 """The share of its limit at which a backlog is full."""
 _MIN_BATCH_SECONDS: Final = 1.0
 _BATCHES_PER_AGE: Final = 100
+_DOUBT_SECONDS: Final = 10.0
+"""RabbitMQ also reports a length of 0 for a queue that does not respond in time."""
 
 
 @dataclass
@@ -30,11 +30,9 @@ class Ledger:
         """The last time at which the backlog had events."""
         self._limit_bytes = limit_bytes
         self._refused_at_bytes: int | None = None
-        # An earlier leader may have added events of any size after it stored the directory.
-        backlog.largest_bytes = MAX_MESSAGE_BYTES
         oldest_at = backlog.oldest_at if backlog.events else now
         inherited = _Batch(oldest_at, backlog.events, backlog.size_bytes, backlog.largest_bytes)
-        self._batches = deque([inherited, _Batch(now)])
+        self._batches = [inherited, _Batch(now)]
 
     def add(self, size_bytes: int, now: float) -> None:
         """Count an event that RabbitMQ has confirmed."""
@@ -59,15 +57,19 @@ class Ledger:
     def observe(self, events: int, limit_bytes: int, now: float) -> None:
         """Update the backlog from the length of its queue."""
         backlog, batches = self.backlog, self._batches
-        recorded = sum(batch.events for batch in batches)
-        while len(batches) > 1 and recorded - batches[0].events >= events:
-            recorded -= batches.popleft().events
-        backlog.events, backlog.oldest_at = events, batches[0].started_at
-        backlog.size_bytes = events * sum(batch.size_bytes for batch in batches) // max(1, recorded)
-        backlog.largest_bytes = max(batch.largest_bytes for batch in batches)
+        waiting, recorded = list[_Batch](), 0
+        for batch in reversed(batches):
+            waiting.append(batch)
+            if (recorded := recorded + batch.events) >= events:
+                break
+        backlog.events, backlog.oldest_at = events, waiting[-1].started_at
+        backlog.size_bytes = events * sum(batch.size_bytes for batch in waiting) // max(1, recorded)
+        backlog.largest_bytes = max(batch.largest_bytes for batch in waiting)
         if events:
             self.used_at = now
-        else:
+        if events or now - self.used_at > _DOUBT_SECONDS:
+            self._batches = waiting[::-1]
+        if not events:
             self._refused_at_bytes = None
         self._limit_bytes = limit_bytes
         self._update_state()

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from automation.events.model import FunctionId
 from kn_common.state_storage.system import System
 
-_PAUSE_SECONDS: Final = 2.0
+PAUSE_SECONDS: Final = 3.0
 _MAX_ID_CHARACTERS: Final = 256
 
 
@@ -91,9 +91,9 @@ class Backlogs:
         self._full = {backlog.subscriber.key for backlog in self.by_name.values() if backlog.is_full}
 
     def pause_senders(self, key: Hashable) -> None:
-        """Treat a subscriber, or the origin of custom events, as full for a moment."""
+        """Treat a subscriber, the origin of custom events or the internal queue as full for a moment."""
         self._paused_until.pop(key, None)
-        self._paused_until[key] = self._system.monotonic() + _PAUSE_SECONDS
+        self._paused_until[key] = self._system.monotonic() + PAUSE_SECONDS
 
     def has_full(self) -> bool:
         """Return whether `is_full` is true for any key."""

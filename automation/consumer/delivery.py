@@ -93,7 +93,9 @@ class Deliveries:
             return True
         if settings.has_default_name is None and function and function.may_be_renamed:
             delay = self._config.backoff_seconds(_POSTPONE_STEP)
-            return await self._enqueue_retry(self.copy(message, target), _POSTPONE_STEP, delay)
+            return await self._enqueue_retry(
+                self.copy(message, target), self._replica.queues.postponed, delay
+            )
         return False
 
     def copy(self, message: Message, target: Target, progress: Progress | None = None) -> Message:
@@ -117,7 +119,7 @@ class Deliveries:
                 copy = self.copy(message, target, progress._replace(retries=retries))
                 delay = self._config.backoff_seconds(retries)
                 jitter = self._replica.system.random.uniform(1, _MAX_JITTER_FACTOR)
-                if await self._enqueue_retry(copy, retries, delay * jitter):
+                if await self._enqueue_retry(copy, self._replica.queues.retry(retries), delay * jitter):
                     self._replica.metrics.count_retry(destination.receiver)
                     return
             await self.outbox.persist(partial(self.dead_letter, message, target, response))
@@ -135,7 +137,8 @@ class Deliveries:
         destination = target.destination
         progress = messages.read_progress(message, self._replica.system.time())
         if not await self.outbox.store_dead_letter(message, destination, response, retries=progress.retries):
-            self._replica.backlogs.pause_senders(target.subscriber.key)
+            for key in (target.subscriber.key, self._replica.queues.internal):
+                self._replica.backlogs.pause_senders(key)
             await self.outbox.hold_for_dead_letter_queue(self.copy(message, target))
         self._count(destination, DEAD_LETTERED, progress)
 
@@ -143,8 +146,7 @@ class Deliveries:
         is_routed = destination.receiver == SERVICE and destination.route != COMMANDS
         return self._config.routing_retries if is_routed else self._config.retries
 
-    async def _enqueue_retry(self, copy: Message, step: int, delay: float) -> bool:
-        queue = self._replica.queues.retry(step)
+    async def _enqueue_retry(self, copy: Message, queue: str, delay: float) -> bool:
         return await self.outbox.persist(
             partial(self.outbox.enqueue, copy, queue, expiration_ms=round(1000 * delay))
         )

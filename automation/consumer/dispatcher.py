@@ -24,6 +24,8 @@ from automation.dead_letters.model import Message
 
 REPLICA_CHECK_SECONDS: Final = 2.0
 """Interval at which the replicas are counted, to divide concurrency limits among them."""
+_LONG_INTERNAL_QUEUE: Final = 1000
+"""Beyond this length, the ingress adds nothing to the internal queue."""
 _DIRECTORY_PREFETCH: Final = 8
 """Additional prefetch count of the leader queue, for the directories that the leader holds."""
 
@@ -73,10 +75,12 @@ class Dispatcher:
         while not self._stopping.is_set():
             try:
                 await self._serve(grace_seconds)
-            except OSError as error:
+            except Exception as error:  # Any other end of this task would go unnoticed.
                 failures = 1 if self.consuming else failures + 1
                 self.consuming = False
-                logger.warning("RabbitMQ is unreachable: %s", repr(error))
+                logger.warning(
+                    "RabbitMQ is unreachable: %s", repr(error), exc_info=not isinstance(error, OSError)
+                )
                 with contextlib.suppress(TimeoutError):
                     delay = self._replica.config.backoff_seconds(failures)
                     await asyncio.wait_for(self._stopping.wait(), delay)
@@ -91,7 +95,9 @@ class Dispatcher:
             await self._consume(connection)
             await self._watch_until_stopped(connection)
             self.consuming = False
+            self._intake.stop(connection)
             await connection.cancel_consumers()
+            self._intake.return_unstarted()
             if self._intake.leader:
                 self._intake.leader.resign()
             with contextlib.suppress(TimeoutError):
@@ -105,7 +111,7 @@ class Dispatcher:
     async def _consume(self, connection: AmqpConnection) -> None:
         config, queues = self._replica.config, self._queues
         shared = queues.shared if await self._exists(queues.shared[0]) else []
-        for queue in (queues.internal, queues.leader, *queues.retries, *shared):
+        for queue in (queues.internal, queues.leader, *queues.retries, queues.postponed, *shared):
             await queues.declare(connection, queue)
         self._counted_queues = [queues.internal, *shared[:1]]
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
@@ -154,7 +160,8 @@ class Dispatcher:
                 # While reading pauses, events wait, and a request would get no response.
                 is_waiting = not (connection.is_reading or connection.closed.done())
                 if not is_waiting:
-                    self._deliveries.replicas = max(1, await self._count_replicas(connection))
+                    # RabbitMQ reports 0 if the queue does not respond in time.
+                    self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
                     is_waiting = await self._has_waiting_events(connection)
                 self._check_progress(is_waiting=is_waiting)
                 await asyncio.wait(
@@ -170,11 +177,12 @@ class Dispatcher:
         return int(max(state.consumer_count for state in states))
 
     async def _has_waiting_events(self, connection: AmqpConnection) -> bool:
-        if self._replica.publisher.alarm and self._tasks.running:
-            return True
         queues = [self._queues.internal, *([] if self._replica.config.is_draining else [self._queues.events])]
         states = [await connection.call(commands.Queue.Declare(queue=name, passive=True)) for name in queues]
-        return any(state.message_count for state in states)
+        if states[0].message_count > _LONG_INTERNAL_QUEUE:
+            self._replica.backlogs.pause_senders(self._queues.internal)
+        is_blocked = bool(self._replica.publisher.alarm and self._tasks.running)
+        return is_blocked or any(state.message_count for state in states)
 
     def _check_progress(self, *, is_waiting: bool) -> None:
         now = self._replica.system.monotonic()

@@ -24,13 +24,14 @@ class Ingress:
     async def publish(self, event: DeadLetter, *, is_accepted: bool = False) -> None:
         """Return once a queue has the event. Raises PlatformError.
 
-        `is_accepted` says that it results from an accepted event, whose sender can no longer retry.
+        `is_accepted` says that it results from an accepted event, whose sender can no longer retry. Any
+        sender could claim that, so such events use the internal queue only while it is nearly empty.
         """
         if not is_accepted and self._replica.backlogs.has_full():
             self._require_room(event.attributes)
         message = to_amqp_message(event, self._replica.system.now())
         try:
-            if is_accepted:
+            if is_accepted and not self._replica.backlogs.is_full(self._replica.queues.internal):
                 await self._outbox.publish(message, self._exchange)
             else:
                 await self._replica.publisher.publish(message, self._exchange, mandatory=True)

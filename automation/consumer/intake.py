@@ -18,7 +18,7 @@ from automation.consumer.http_client import HttpResponse
 from automation.consumer.leader import Leader
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
-from automation.consumer.routes import Destination
+from automation.consumer.routes import CUSTOM_EVENTS, Destination
 
 _DIRECT_SHARE: Final = 0.8
 """The share of a queue's prefetch count that running deliveries may hold.
@@ -47,6 +47,7 @@ class Intake:
         self._tasks = tasks
         self._direct_counts = Counter[str]()
         self._transit_bytes = 0
+        self._unstarted: list[tuple[AmqpConnection, int]] | None = None
         self._connection: AmqpConnection | None = None
         """The current connection. Events of an earlier one may still be in memory."""
 
@@ -54,12 +55,24 @@ class Intake:
         """Return whether this replica is the leader."""
         return self.leader is not None and self.leader.is_active
 
+    def stop(self, connection: AmqpConnection) -> None:
+        """Read on without keeping large events, so that RabbitMQ's response to a cancellation can arrive."""
+        self._unstarted = []
+        connection.set_reading(True)
+
+    def return_unstarted(self) -> None:
+        """Give the large events that arrived after `stop` to the other replicas."""
+        for connection, tag in self._unstarted or ():
+            connection.reject(tag, requeue=True)
+
     def start(self, received: Received) -> None:
         """Start the work for a message, or settle it if there is none."""
         connection, _, tag, message = received
         self._connection = connection
         if messages.UNSTORED_HEADER in message.headers:
             connection.reject(tag, requeue=False)
+        elif len(message.body) > large_payloads.SHORT_BYTES and self._unstarted is not None:
+            self._unstarted.append((connection, tag))
         elif len(message.body) > large_payloads.SHORT_BYTES:
             self._count_transit(received, +1)
             self._tasks.start(received, self._process_large(received))
@@ -73,7 +86,7 @@ class Intake:
         destinations = [
             destination
             for destination in received.find_destinations(routes, attributes)
-            if not (destination is routes.custom_events and subscriptions.has_no_subscribers(attributes))
+            if not (destination.route == CUSTOM_EVENTS and subscriptions.has_no_subscribers(attributes))
         ]
         if not destinations:
             self._replica.metrics.count_dropped()
@@ -83,7 +96,7 @@ class Intake:
         """Count a large event once for each of its receivers that it is on its way to."""
         if (size := len(received.message.body)) > large_payloads.SHORT_BYTES:
             self._transit_bytes += change * size
-            if self._connection:
+            if self._connection and self._unstarted is None:
                 self._connection.set_reading(self._transit_bytes <= MAX_TRANSIT_BYTES)
 
     async def _process_large(self, received: Received) -> None:

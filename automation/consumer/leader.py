@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import logging
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -18,24 +18,32 @@ from pamqp import commands
 from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked, QueueFull
 from automation.consumer.backlog_ledger import Ledger
-from automation.consumer.backlogs import Backlog, Subscriber, decode_backlogs, encode_backlogs
+from automation.consumer.backlogs import PAUSE_SECONDS, Backlog, Subscriber, decode_backlogs, encode_backlogs
 from automation.consumer.function_settings import FunctionSettingsCache
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.dead_letters.model import Message
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 DIRECTORY_HEADER: Final = "x-consumer-directory"
 """No sender can set it, because the copies of events lose such headers."""
 _CHECK_SECONDS: Final = 0.25
 _IDLE_CHECK_SECONDS: Final = 2.0
 """Applies to empty queues, and to the question whether a function was deleted."""
-_RENEWAL_SECONDS: Final = 30.0
+_RENEWAL_SECONDS: Final = 5.0
 """A quorum queue keeps its log from the oldest unacknowledged message on, so the directory is replaced."""
 _LINGER_FACTOR: Final = 1.1
 _QUEUES_PER_FULL_BACKLOG: Final = 64
 """Even an empty queue counts as a part of a full one, which limits the number of queues."""
 
 logger = logging.getLogger(__name__)
+
+
+def _to_message(backlogs: Iterable[Backlog]) -> Message:
+    body, headers = encode_backlogs(backlogs), {DIRECTORY_HEADER: "true"}
+    return Message(
+        routing_key="", message_id=None, content_type=None, headers=headers, body=body, timestamp=None
+    )
 
 
 class Leader:
@@ -55,6 +63,9 @@ class Leader:
         self._settings = settings
         self._on_events = on_events
         self._ledgers: dict[str, Ledger] = {}
+        self._refused: dict[Subscriber, float] = {}
+        """The subscribers whose tenant had no room for a further queue, and when."""
+        self._last_notice = dict(replica.backlogs.by_name)
         self._directory_tags: list[int] = []
         self._directory_lock = asyncio.Lock()
         self._renew_at = self._check_idle_at = 0.0
@@ -78,12 +89,16 @@ class Leader:
         """Take over the backlogs in a directory, and keep it until a newer one is stored."""
         self._directory_tags.append(tag)
         for backlog in decode_backlogs(message.body):
-            if backlog.subscriber.name not in self._ledgers:
-                self._register(self._open_ledger(backlog))
+            if (name := backlog.subscriber.name) not in self._ledgers:
+                # The earlier leader may have added events of any size after it stored the directory.
+                stored = replace(backlog, largest_bytes=MAX_MESSAGE_BYTES)
+                self._register(self._open_ledger(self._last_notice.pop(name, stored)))
 
     async def add(self, subscriber: Subscriber, copy: Message, *, has_record: bool) -> bool:
         """Add an event to a backlog. Return False if there is no room. Raises OSError."""
         ledger = self._ledgers.get(subscriber.name) or await self._create(subscriber)
+        if ledger is None:
+            self._refused[subscriber] = self._replica.system.time()
         if ledger is None or ledger.backlog.is_overflowing:
             return False
         ledger.used_at = self._replica.system.time()
@@ -124,6 +139,9 @@ class Leader:
             except (OSError, QueueFull) as error:
                 logger.warning("failed to check the backlog queues; will retry: %r", error)
                 await asyncio.sleep(_IDLE_CHECK_SECONDS)
+            except Exception:  # Without this task, no other replica would read the backlogs.
+                logger.exception("unexpected error while checking the backlog queues")
+                await asyncio.sleep(_IDLE_CHECK_SECONDS)
             await asyncio.sleep(_CHECK_SECONDS)
 
     async def _check_queues(self) -> None:
@@ -146,8 +164,9 @@ class Leader:
         if now >= self._renew_at or len(self._directory_tags) > 1:
             async with self._directory_lock:
                 await self._store_directory()
-        if ledgers:
-            await self._replica.publisher.publish(self._describe(), self._replica.queues.notices)
+        if ledgers or self._refused or checks_idle:
+            notice = _to_message(self._replica.backlogs.by_name.values())
+            await self._replica.publisher.publish(notice, self._replica.queues.notices)
 
     async def _observe(self, ledger: Ledger) -> None:
         backlog, queues = ledger.backlog, self._replica.queues
@@ -168,7 +187,10 @@ class Leader:
         self._bytes_by_tenant.clear()
         for backlog in backlogs:
             self._bytes_by_tenant[backlog.subscriber.tenant] += max(backlog.size_bytes, self._min_queue_bytes)
-        self._replica.backlogs.replace(backlogs)
+        oldest = self._replica.system.time() - PAUSE_SECONDS
+        self._refused = {subscriber: at for subscriber, at in self._refused.items() if at > oldest}
+        refused = [Backlog(subscriber=each, is_full=True, is_overflowing=True) for each in self._refused]
+        self._replica.backlogs.replace([*refused, *backlogs])
         self._on_events()
 
     async def _delete_if_unused(self, ledger: Ledger) -> None:
@@ -183,29 +205,31 @@ class Leader:
         if not is_unused():
             return
         async with self._directory_lock, self._replica.connections.borrow() as connection:
+            name = ledger.backlog.subscriber.name
+            queue = self._replica.queues.backlog(name)
+            if fetched := await connection.get(queue):  # Unlike its length, this does not fail silently.
+                connection.reject(fetched.tag, requeue=True)
+                ledger.used_at = self._replica.system.time()
             if is_unused():
-                name = ledger.backlog.subscriber.name
                 del self._ledgers[name]
+                try:
+                    await connection.call(commands.Queue.Delete(queue=queue))
+                except OSError:
+                    self._ledgers[name] = ledger
+                    raise
                 self._renew_at = 0.0
-                await connection.call(commands.Queue.Delete(queue=self._replica.queues.backlog(name)))
 
     async def _store_directory(self, *added: Backlog) -> None:
         replaced = list(self._directory_tags)
         if self._ledgers or added:
-            directory = replace(self._describe(*added), routing_key=self._replica.queues.leader)
+            backlogs = [*(ledger.backlog for ledger in self._ledgers.values()), *added]
+            directory = replace(_to_message(backlogs), routing_key=self._replica.queues.leader)
             await self._replica.publisher.publish(directory, "", mandatory=True)
         self._renew_at = self._replica.system.time() + _RENEWAL_SECONDS
         for tag in replaced:
             with contextlib.suppress(ValueError):  # `resign` has returned it.
                 self._directory_tags.remove(tag)
                 self._connection.acknowledge(tag)
-
-    def _describe(self, *added: Backlog) -> Message:
-        body = encode_backlogs([*(ledger.backlog for ledger in self._ledgers.values()), *added])
-        headers = {DIRECTORY_HEADER: "true"}
-        return Message(
-            routing_key="", message_id=None, content_type=None, headers=headers, body=body, timestamp=None
-        )
 
     async def _watch_deletions(self) -> None:
         while self.is_active:

@@ -105,9 +105,10 @@ class Outbox:
             )
         else:
             failure = failure_attributes(response.status, destination.public_url, response.body)
-            stored = to_stored_message(
-                with_failure(event, failure), retries=retries, most_replays=config.most_replays, now=now
+            failed = await self.parse(
+                len(event.body) if event.structured else 0, with_failure, event, failure
             )
+            stored = to_stored_message(failed, retries=retries, most_replays=config.most_replays, now=now)
             stored = replace(stored, headers={**stored.headers, ROUTE_HEADER: destination.route})
         try:
             await self._replica.publisher.publish(stored, config.dead_letter_exchange, mandatory=True)

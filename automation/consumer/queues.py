@@ -14,6 +14,7 @@ from components.manifests.rabbitmq_topology import (
     RETRY_INFIX,
     backlog_queue,
     internal_queue,
+    retry_queue,
 )
 
 _RETRY_QUEUES: Final = 6
@@ -30,8 +31,10 @@ class Queues:
         """For retries, replays, and events for which the events queue has no room. It has no limit."""
         self.leader = f"{self.internal}-leader"
         """For events that may need a backlog. RabbitMQ delivers it to one replica, the leader."""
-        self.retries = [f"{events_queue}{RETRY_INFIX}step-{number + 1}" for number in range(_RETRY_QUEUES)]
+        self.retries = [retry_queue(events_queue, str(number + 1)) for number in range(_RETRY_QUEUES)]
         """Without consumers. RabbitMQ moves each event to the internal queue when it expires."""
+        self.postponed = f"{events_queue}{RETRY_INFIX}postponed"
+        """Like those, for events that hold no slot while they wait. It therefore needs a limit."""
         self.notices = events_queue + REPLICAS_INFIX
         """The exchange on which the leader describes the backlogs to all replicas."""
         prefix = events_queue + BACKLOG_INFIX
@@ -57,7 +60,7 @@ class Queues:
         arguments: dict[str, Any] = {"x-queue-type": "quorum"}
         if queue == self.leader or queue in self._serials:
             arguments["x-single-active-consumer"] = True
-        if queue in self.retries:
+        if queue in self.retries or queue == self.postponed:
             arguments |= {
                 "x-dead-letter-exchange": "",
                 "x-dead-letter-routing-key": self.internal,

@@ -1,11 +1,13 @@
 """Finds the receivers of an event. This replaces the Triggers of an environment."""
 
 import functools
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin
 
+from automation.events.field_readers import tenant_of
 from automation.events.model import FunctionId
 from components.event_paths import FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source
@@ -22,6 +24,7 @@ CUSTOM_EVENTS: Final = "custom-events"
 
 _TENANT_SOURCE_PREFIX: Final = start_source("")
 _MAX_CACHED_CHARACTERS: Final = 256
+_TENANT: Final = re.compile("[A-Za-z0-9._-]{1,63}")
 
 
 class Destination(NamedTuple):
@@ -88,7 +91,7 @@ class Routes:
             source, subject = attributes.get("source", ""), attributes.get("subject", "")
             targets += filter(None, [_function_destination(self, source, subject)])
         elif event_type and self.service_types:
-            targets.append(self.custom_events)
+            targets.append(self._custom_events_of(tenant_of(attributes)))
         for webhook_type, url in self.webhooks:
             if webhook_type == event_type:
                 subscriber = f"{WEBHOOK}/{event_type}"
@@ -100,6 +103,12 @@ class Routes:
         """The control plane's endpoint that finds the subscribers of events."""
         url = self.foreign_events_url or urljoin(self.service_url, FOREIGN_EVENTS_PATH)
         return self._service_destination(CUSTOM_EVENTS, CUSTOM_EVENTS, url)
+
+    def _custom_events_of(self, tenant: str) -> Destination:
+        """Each tenant has its own slots and backlog, because the control plane limits tenants separately."""
+        if not _TENANT.fullmatch(tenant):
+            return self.custom_events
+        return self._service_destination(CUSTOM_EVENTS, f"{CUSTOM_EVENTS}/{tenant}", self.custom_events.url)
 
     def function_destination(self, function: FunctionId) -> Destination:
         """Return a function as a receiver, under its default name."""

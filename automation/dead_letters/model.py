@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
-from automation.events.json_members import replace_members
+from automation.events.json_members import MAX_DECODED_BYTES, read_members, replace_members
 from automation.events.size_limits import MAX_MESSAGE_BYTES, MAX_STORED_ATTRIBUTES_BYTES
 from components.manifests.broker import RETRIES
 
@@ -330,7 +330,7 @@ def shorten_routing_key(key: str) -> str:
 def structured_attributes(body: bytes) -> dict[str, str]:
     """Return the attributes of a structured event. Empty if the body is not a structured event."""
     try:
-        document: Any = json.loads(body)
+        document: Any = json.loads(body) if len(body) <= MAX_DECODED_BYTES else _read_scalars(body)
     except (ValueError, RecursionError):
         return {}
     if not isinstance(document, dict):
@@ -340,6 +340,11 @@ def structured_attributes(body: bytes) -> dict[str, str]:
         for name, value in document.items()
         if isinstance(value, str | int) and name not in {"data", "data_base64"}
     }
+
+
+def _read_scalars(body: bytes) -> dict[str, Any]:
+    members = read_members(body).items()
+    return {name: json.loads(text) for name, text in members if name != "data" and text[:1] not in b"[{"}
 
 
 def _short_string(text: str) -> str | None:

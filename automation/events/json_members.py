@@ -12,6 +12,12 @@ from automation.events.model import JsonText, encode
 
 _SEPARATOR: Final = re.compile(r"\s*(?:[{,:]\s*)?")
 _DECODER: Final = json.JSONDecoder()
+MAX_DECODED_BYTES: Final = 256 * 1024
+"""Decoding takes up to 25 times a document's size in memory, so larger ones are only scanned."""
+_MAX_MEMBERS: Final = 10_000
+_NO_BRACKETS: Final = r'[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+"'
+_TO_NEXT_BRACKET: Final = re.compile(rf"(?:{_NO_BRACKETS}|[\[{{](?:{_NO_BRACKETS})*+[\]}}])*+([\[\]{{}}])")
+"""It passes over strings, and over arrays and objects that contain no others."""
 
 
 def read_members(body: bytes) -> dict[str, JsonText]:
@@ -21,13 +27,15 @@ def read_members(body: bytes) -> dict[str, JsonText]:
     # In Latin-1, a position in the text is also a position in the body.
     text, position, members = body.decode("latin-1"), 0, {}
     while not text.startswith("}", start := _skip_separator(text, position)):
-        name, position = _DECODER.raw_decode(text, start)
-        if not isinstance(name, str):
+        if not text.startswith('"', start):
             raise ValueError("not a JSON object")
+        name, position = _DECODER.raw_decode(text, start)
         name = name if name.isascii() else json.loads(body[start:position])
         start = _skip_separator(text, position)
-        position = _DECODER.raw_decode(text, start)[1]
+        position = _skip_value(text, start)
         members[name] = JsonText(body[start:position])
+        if len(members) > _MAX_MEMBERS and len(body) > MAX_DECODED_BYTES:
+            raise ValueError(f"the object has more than {_MAX_MEMBERS} members")
     return members
 
 
@@ -35,6 +43,18 @@ def replace_members(body: bytes, added: Mapping[str, str], removed: Container[st
     """Return an object with some members set and others removed. See `read_members`."""
     kept = {name: value for name, value in read_members(body).items() if name not in removed}
     return bytes(encode({**kept, **added}))
+
+
+def _skip_value(text: str, start: int) -> int:
+    """Return the end of a value. In a large document, arrays and objects are not validated."""
+    if len(text) <= MAX_DECODED_BYTES or not text.startswith(("[", "{"), start):
+        return _DECODER.raw_decode(text, start)[1]
+    position, depth = start + 1, 1
+    while depth:
+        if not (match := _TO_NEXT_BRACKET.match(text, position)):
+            raise ValueError("an array or object does not end")
+        position, depth = match.end(), depth + (1 if match[1] in "[{" else -1)
+    return position
 
 
 def _skip_separator(text: str, position: int) -> int:

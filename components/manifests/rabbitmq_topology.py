@@ -128,6 +128,11 @@ def internal_queue(events_queue: str) -> str:
     return f"{events_queue}{BACKLOG_INFIX}internal"
 
 
+def retry_queue(events_queue: str, step: str) -> str:
+    """Return the consumer's queue for one step of the backoff."""
+    return f"{events_queue}{RETRY_INFIX}step-{step}"
+
+
 def topology(args: TopologyArgs) -> dict[str, Manifest]:
     """Return exchanges, queues, policies and users, by role. They must exist before `connections`."""
     limits = queue_limits.DEAD_LETTERS
@@ -156,15 +161,25 @@ def _limited(max_bytes: int) -> dict[str, Any]:
 def _consumer_policies(args: TopologyArgs) -> dict[str, Manifest]:
     """Return the policies of the consumer's queues. A retry queue's arguments override its dead-lettering.
 
-    The internal queues have no limit, so that a cycle of full queues always has a way out. Nothing waits in
-    them for a subscriber, and senders cannot publish to them.
+    The internal queues have no limit, so that a cycle of full queues always has a way out. Neither have the
+    retry queues, whose events each hold a slot. The leader's queue has the list of backlogs, which must
+    survive any number of redeliveries.
     """
-    waiting = _policy(args, f"{args.events_queue}-waiting", _limited(args.backlog_bytes))
-    waiting["spec"]["pattern"] = _exact_match_pattern(_waiting_queues(args))
-    internal = _policy(args, f"{args.events_queue}-internal", _UNLIMITED_POLICY)
-    internal["spec"]["pattern"] = _exact_match_pattern(f"{internal_queue(args.events_queue)}.*")
-    internal["spec"]["priority"] += 1
-    return {"waiting-policy": waiting, "internal-policy": internal}
+    events, internal = args.events_queue, internal_queue(args.events_queue)
+    patterns_and_definitions = {
+        "waiting": (_waiting_queues(args), _limited(args.backlog_bytes)),
+        "internal": (f"({internal}|{retry_queue(events, '.+')})", _UNLIMITED_POLICY),
+        "leader": (
+            f"{internal}-leader",
+            {**_UNLIMITED_POLICY, "delivery-limit": queue_limits.DEAD_LETTERS["delivery-limit"]},
+        ),
+    }
+    policies = {}
+    for rank, (name, (pattern, definition)) in enumerate(patterns_and_definitions.items()):
+        policy = policies[f"{name}-policy"] = _policy(args, f"{events}-{name}", definition)
+        policy["spec"]["pattern"] = _exact_match_pattern(pattern)
+        policy["spec"]["priority"] += rank
+    return policies
 
 
 def _waiting_queues(args: TopologyArgs) -> str:

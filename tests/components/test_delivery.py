@@ -131,7 +131,7 @@ def test_consumer_variables_match_its_settings():
     )
     route, routes = settings.route, settings.route.routes
     start = {"type": "network.notifi.lambda.parser.start", "source": "network.notifi.a", "subject": "b"}
-    assert (settings.letters.server.url, settings.letters.exchange) == (RABBITMQ, "knative-lambda-dlq")
+    assert (settings.server.url, route.dead_letter_exchange) == (RABBITMQ, "knative-lambda-dlq")
     assert (route.queue, {settings.exchange, route.reply_exchange}) == ("lambda-events-dev", {"cloud-events"})
     assert (routes.service_url, routes.service_types) == (SERVICE, set(EVENT_TYPES))
     assert routes.destinations(start)[1].url == "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"

@@ -20,6 +20,7 @@ from local.emulator.addresses import NAMESPACE
 from local.processes import Session
 from tests.rabbitmq.conftest import ARGS, Operator, dead_letter_variables, virtual_host
 from tests.rabbitmq.knative import PROGRAMS, Broker
+from tests.rabbitmq.senders import list_backlogs
 from tests.rabbitmq.sinks import Sink, list_dead_letters
 from tests.waiting import eventually
 
@@ -32,7 +33,7 @@ class Platform:
     broker_url: str
     list_dead_letters: Callable[[], list]
     reconcile: Callable[[], None] = lambda: None
-    """Does the work of eventing-rabbitmq's controllers, which do not run."""
+    """Applies a change of functions, in place of eventing-rabbitmq's controllers, which do not run."""
 
 
 @contextlib.contextmanager
@@ -76,7 +77,8 @@ def amqp(folder, request):
         vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
         Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
         variables, url = dead_letter_variables(rabbit, vhost, folder), f"http://127.0.0.1:{port}"
-        sink = running.enter_context(contextlib.closing(Sink(variables)))
+        internal_queue = rabbitmq_topology.internal_queue(ARGS.events_queue)
+        sink = running.enter_context(contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue})))
         session, api, _ = running.enter_context(_run_session(folder, BROKER_URL=url))
         (folder / "consumer").write_text(rabbitmq_topology.CONSUMER_USER)
         variables |= {
@@ -92,7 +94,12 @@ def amqp(folder, request):
         }
         replica = running.enter_context(contextlib.closing(Sink(variables, "service.consumer")))
         eventually(lambda: replica.client.get("/ready").status_code == 200)
-        yield Platform(api, url, lambda: list_dead_letters(sink)["letters"])
+
+        def wait_for_purges():
+            """Only a cluster's control plane purges RabbitMQ's queues itself. The consumer takes seconds."""
+            eventually(lambda: not list_backlogs(replica))
+
+        yield Platform(api, url, lambda: list_dead_letters(sink)["letters"], wait_for_purges)
 
 
 @contextlib.contextmanager

@@ -78,6 +78,52 @@ def test_custom_event_is_rejected_only_if_no_subscriber_has_room(replica, subscr
     assert post(consumer, "result", subject="busy").status_code == 202
 
 
+def test_tenant_without_room_for_a_further_backlog_gets_429(replica, subscriber):
+    subscriber.settings.update(late={"concurrency": 2, "durable": False})
+    subscriber.hold(path("late"))
+    consumers = start_two(replica, BACKLOG_BYTES="20000", BACKLOG_QUEUES="1")
+    for consumer in consumers:
+        consumer.client.headers[ACCEPTED_HEADER] = "true"
+    eventually(
+        lambda: (
+            invoke(consumers[0], "busy", 20)
+            and any(each["bytes"] > 9800 for each in list_backlogs(consumers[0]))
+        )
+    )
+
+    for consumer in consumers:
+        del consumer.client.headers[ACCEPTED_HEADER]
+        eventually(lambda consumer=consumer: post(consumer, "e", subject="late").status_code == 429)
+
+
+def test_routing_errors_of_one_tenant_delay_no_other(replica, subscriber):
+    subscriber.answers["limited"] = [429]
+    consumer = replica(DELIVERY_FIRST_WAIT_SECONDS="600")
+    for _ in range(60):
+        post(consumer, "limited", "order.paid", thirdpartyid="noisy")
+    wait_for_backlog(consumer, 10)
+
+    post(consumer, "other", "order.paid", thirdpartyid="quiet")
+
+    eventually(lambda: subscriber.delivered() == ["other"])
+
+
+def test_new_leader_keeps_the_size_and_the_age(replica):
+    first = replica(SHUTDOWN_GRACE_SECONDS="0.1")
+    second = replica()
+    eventually(lambda: all(each.metric("knative_lambda_consumer_replicas") == 2 for each in (first, second)))
+    invoke(first, "busy", 30, body=b"x" * 5000)
+    age = eventually(lambda: (seconds := wait_for_backlog(second, 28)["age_seconds"]) > 1 and seconds)
+
+    first.process.terminate()
+    first.process.wait()
+
+    eventually(lambda: second.metric("knative_lambda_consumer_replicas") == 1)
+    (backlog,) = list_backlogs(second)
+    assert backlog["bytes"] > 5000 * backlog["events"] * 0.9
+    assert backlog["age_seconds"] > age
+
+
 def test_backlog_is_deleted_with_its_function(replica, subscriber):
     consumer = replica()
     invoke(consumer, "busy", 30)

@@ -14,7 +14,7 @@ from tests.waiting import eventually
 
 POLICIES = {
     "events": ARGS.events_queue,
-    "backlogs and retries": f"{ARGS.events_queue}-waiting",
+    "backlogs": f"{ARGS.events_queue}-waiting",
     "dead letters": ARGS.dead_letter_queue,
 }
 REPLY = {

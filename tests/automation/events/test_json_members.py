@@ -1,12 +1,14 @@
 """Tests reading and changing a JSON object without encoding its values again."""
 
 import json
+import tracemalloc
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.events.json_members import read_members, replace_members
+from automation.dead_letters.model import structured_attributes
+from automation.events.json_members import MAX_DECODED_BYTES, read_members, replace_members
 from tests.automation.tables import cases
 
 VALUES = st.recursive(
@@ -38,3 +40,20 @@ def test_replacing_keeps_the_text_of_other_values():
 def test_rejects_other_documents(body):
     with pytest.raises(ValueError, match=r"Expecting|not a JSON object"):
         read_members(body)
+
+
+@pytest.mark.parametrize("item", [b"[]", b'{"a":"]}\\""}', b'[[{"b":[1]}],2]'])
+def test_large_data_is_skipped_without_decoding_it(item):
+    data = b"[" + b",".join([item] * (2 * MAX_DECODED_BYTES // len(item))) + b"]"
+    body = b'{"id": "1", "data": ' + data + b', "type": "t", "nested": {}}'
+    tracemalloc.start()
+    try:
+        attributes = structured_attributes(body)
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert attributes == {"id": "1", "type": "t"}
+    assert peak_bytes < 4 * len(body)
+    assert read_members(body)["data"] == data
+    assert structured_attributes(body[:-100]) == {}
