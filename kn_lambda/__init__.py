@@ -26,7 +26,7 @@
   stage_overrides   merges the overrides of a stage into its spec
   spec_variables    converts its variables and secrets
   function_schema   derives its JSON Schema
-  function_checks   explains its errors, and warns about misnamed files
+  function_checks   translates its names, explains its errors, and warns about misnamed files
   function_names    validates function names and derives them from folders
   function_folders  detects folders that contain several functions
   uploads           uploads a folder's code

@@ -13,6 +13,7 @@ from typing import Any, Final
 from dotenv import dotenv_values
 
 from automation.events.field_readers import Fields
+from automation.events.function_spec.aliases import to_wire_names
 from automation.events.triggers import returned_event_types, subscriptions
 from components import stages
 from components.manifests.function_connections import FUNCTIONS
@@ -52,7 +53,7 @@ class FunctionRunner:
 
     def subscribe(self) -> None:
         """Register the valid entries of the function's `spec.on`. Raises CommandError."""
-        spec = Fields(self._read_spec(), [], "spec")
+        spec = Fields(to_wire_names(Fields(self._read_spec(), [], "spec")), [], "spec")
         self.server.router.subscribe(self.name, subscriptions(spec), returned_event_types(spec))
 
     def run(self) -> None:

@@ -2,12 +2,12 @@
 
 import contextlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from components.stages import PRODUCTION
-from kn_lambda.errors import CommandError
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS, Manifest, describe_ignored_keys, load_manifest
 from kn_lambda.spec_variables import choose_secrets, expand_secrets, variables_of
 from kn_lambda.stage_overrides import (
@@ -54,6 +54,18 @@ def explain_rejection(folder: Path, stage: str = "") -> Iterator[None]:
         raise
 
 
+def translate_spec(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a spec with the wire names of its fields, which every release reads. Raises CommandError."""
+    from automation.events.field_readers import Fields
+    from automation.events.function_spec.aliases import to_wire_names
+
+    problems: list[str] = []
+    translated = to_wire_names(Fields(spec, problems, "spec"))
+    if problems:
+        raise CommandError("\n".join(problems), Exit.USAGE_ERROR)
+    return translated
+
+
 def validate_locally(folder: Path, stage: str = "") -> list[str]:
     """Return the problems for which a control plane of this release would reject the function.yaml."""
     manifest = load_manifest(folder, stage)
@@ -88,9 +100,11 @@ def _validate(manifest: Manifest) -> list[str]:
 
 def _explain_problems(manifest: Manifest, problems: Iterable[str]) -> list[str]:
     """Return the control plane's messages in the order of the file. Those about other things come last."""
+    from automation.events.function_spec.aliases import use_written_name
+
     explained: dict[str, int] = {}
     for problem in problems:
-        match = _PROBLEM.fullmatch(problem)
+        match = _PROBLEM.fullmatch(use_written_name(problem, manifest.merge_spec()))
         field = _narrow_field(manifest, match["field"], match["text"]) if match else ""
         if match and (line := manifest.find_line(manifest.locate(field))):
             explained[_explain(manifest, field, match["text"])] = line

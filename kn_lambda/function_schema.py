@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from automation import schemas
+from automation.events.function_spec.aliases import DOCUMENTED_NAMES
 from components.stages import STAGE_ALLOWED
 
 _SYNONYMS: Final = {
@@ -157,7 +158,9 @@ def suggest_field(name: str, allowed: Sequence[str], *, is_section: bool) -> str
             for node in _walk(_sections()[section])
             for field in node.get("properties", ())
         }
-        paths = nested | _SYNONYMS | paths
+        # An earlier control plane lists only the wire names, to which the CLI translates.
+        documented = {name.lower(): name for name in (*DOCUMENTED_NAMES.values(), "allowLoop")}
+        paths = nested | _SYNONYMS | paths | documented | DOCUMENTED_NAMES
     matches = get_close_matches(name.lower(), paths, 1, 0.7) or [
         key for key in paths if key.startswith(name.lower())
     ]
@@ -168,6 +171,7 @@ def format_examples(section: str) -> list[str]:
     """Return valid lines of YAML for a field under `spec`."""
     import yaml
 
+    section = DOCUMENTED_NAMES.get(section, section)
     examples = _sections().get(section, {}).get("examples", ())
     values = (
         yaml.safe_dump([value], default_flow_style=True, sort_keys=False, width=1000) for value in examples

@@ -27,8 +27,13 @@ _NUMERIC_SECTIONS: Final = (
     "jobs",
     "durable",
     "http",
+    "history",
     "calls",
+    "replayTest",
+    "replay_test",
     "try",
+    "allowLoop",
+    "allow_loop",
 )
 """Sections of `spec` that contain only numbers and booleans."""
 _STRING_SECTIONS: Final = (
@@ -42,6 +47,11 @@ _STRING_SECTIONS: Final = (
     "secrets",
 )
 """Sections of `spec` that contain only strings. Quantities are strings."""
+_IGNORED_SECTIONS: Final = (
+    *("secrets", "emits", "history"),
+    *("allowLoop", "allow_loop", "replayTest", "replay_test"),
+)
+"""Sections of `spec` that cause only a warning at the top level, where earlier releases ignored them."""
 _TOP_LEVEL_KEYS: Final = ("metadata", "spec")
 _METADATA_KEYS: Final = ("name", "namespace")
 _STAGES_EXAMPLE: Final = "stages: {staging: {env: {MODE: test}}, pr-*: {scaling: {maxReplicas: 1}}}"
@@ -232,8 +242,8 @@ def describe_ignored_keys(manifest: Manifest) -> Iterator[str]:
     """Yield warnings about top-level keys that look like settings. Release 0.2.0 deployed such files."""
     for name, value in manifest.document.items():
         is_near_stages = get_close_matches(name.lower(), ["stages"], 1, _STAGES_TYPO_RATIO)
-        if name == "secrets":
-            yield manifest.describe_problem(name, "secrets is ignored at the top level; move it under spec")
+        if name in _IGNORED_SECTIONS:
+            yield manifest.describe_problem(name, f"{name} is ignored at the top level; move it under spec")
         elif name != "stages" and isinstance(value, dict) and is_near_stages:
             yield manifest.describe_problem(
                 name, f"{name} is ignored; did you mean stages?", example_of="stages"
@@ -244,7 +254,7 @@ def _misplaced_keys(document: dict[str, Any]) -> Iterator[_Problem]:
     """Yield the problems of misspelled or misplaced top-level keys. Other unknown keys are ignored."""
     spec_keys = (*_NUMERIC_SECTIONS, *_STRING_SECTIONS, "schedules", "answers", "canary")
     for name in document:
-        if name in (*_TOP_LEVEL_KEYS, "stages", "secrets", "apiVersion", "kind"):
+        if name in (*_TOP_LEVEL_KEYS, *_IGNORED_SECTIONS, "stages", "apiVersion", "kind"):
             continue
         if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
             yield name, f"unknown key {name}; did you mean {matches[0]}?", ""

@@ -11,11 +11,14 @@ from kn_lambda.similar_names import resembles_production
 from kn_lambda.spec_variables import variables_as_list, variables_of
 
 _ALIASES: Final = {
+    "answers": "emits",
+    "calls": "history",
     "force_rebuild": "force",
     "max_scale": "max_replicas",
     "min_scale": "min_replicas",
     "minio": "s3",
     "target": "target_concurrency",
+    "try": "replay_test",
 }
 """Other names of fields under `spec`. An override replaces a field under any of its names."""
 _NEAR_MISS_RATIO: Final = 0.75

@@ -19,8 +19,8 @@ class LoopStopped(InvalidEvent):
     def __init__(self, functions: Sequence[FunctionId]) -> None:
         super().__init__(
             f"{', '.join(map(str, functions))} was not invoked: it has run {MAX_RECURRENCES} times in this "
-            "chain of events, which is a loop; end the loop, or set answers: {types: […], mayCircle: true} "
-            "in function.yaml"
+            "chain of events, which is a loop; end the loop, or set spec.emits and spec.allowLoop in "
+            "function.yaml"
         )
 
 

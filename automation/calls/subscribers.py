@@ -384,13 +384,10 @@ def reject_cycle(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -
         ]
         if function in downstream:
             steps = " → ".join(map(str, (*path, function)))
-            remedy = (
-                "subscribe to other events, or set answers: {types: […], mayCircle: true} if the handler "
-                "ends the loop"
-            )
+            remedy = "subscribe to other events, or set spec.allowLoop if the handler ends the loop"
             raise InvalidEvent(
-                f"spec.answers: these functions would trigger each other in a loop: {steps}; {remedy}",
-                public=f"spec.answers: {function} would trigger itself in a loop; {remedy}",
+                f"spec.emits: these functions would trigger each other in a loop: {steps}; {remedy}",
+                public=f"spec.emits: {function} would trigger itself in a loop; {remedy}",
             )
         for other in downstream:
             del others[other]  # one path to each function is enough

@@ -8,6 +8,7 @@ from typing import Final, Protocol
 from packaging.version import InvalidVersion, Version
 
 from automation.errors import ReplicaOutdated
+from automation.events.function_spec.aliases import DOCUMENTED_NAMES
 from automation.events.model import FunctionDeploy
 from components.manifests.service import BROKER_PORT_NAME, DURABLE_PORT_NAME
 
@@ -61,7 +62,8 @@ _SPEC_FIELDS: Final = {
 def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
     """Raise ReplicaOutdated if a running replica does not support a field that the event sets."""
     values = {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}
-    _require([(f"spec.{name}", feature) for name, feature in _SPEC_FIELDS.items() if values[name]], cluster)
+    used = (name for name in _SPEC_FIELDS if values[name])
+    _require([(f"spec.{DOCUMENTED_NAMES.get(name, name)}", _SPEC_FIELDS[name]) for name in used], cluster)
 
 
 def require_web_application_support(cluster: ReplicaLister) -> None:

@@ -10,6 +10,7 @@ from typing import Final
 from automation.events import field_readers
 from automation.events.configuration import ALL_FIELDS, SCALE_FIELDS
 from automation.events.field_readers import Fields, ParseContext, as_integer, matching, section
+from automation.events.function_spec import aliases
 from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
 from automation.events.function_spec.rollout import traffic_steps
@@ -107,7 +108,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         fields.add_problem(
             "spec", "missing; send an object with source, runtime and any non-default settings"
         )
-    spec = section(fields, "spec", *_SECTIONS)
+    written = section(fields, "spec", *_SECTIONS, *aliases.WIRE_NAMES, aliases.ALLOW_LOOP)
+    spec = Fields(aliases.to_wire_names(written), fields.problems, "spec")
     source, runtime = section(spec, "source"), section(spec, "runtime")
     if is_complete and not spec.has("source"):
         spec.add_problem(
@@ -126,7 +128,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
     )
     if configured.on:  # it may come from `spec.eventing`
         set_fields |= {"on"}
-    return FunctionDeploy(
+    event = FunctionDeploy(
         meta=context.meta,
         function=context.required_function,
         **source_fields,
@@ -148,6 +150,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
         ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
     )
+    fields.problems[:] = [aliases.use_written_name(problem, written.data) for problem in fields.problems]
+    return event
 
 
 def _parse_commit(fields: Fields) -> Commit:

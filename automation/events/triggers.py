@@ -181,7 +181,7 @@ def returned_event_types(spec: Fields) -> str:
     if value is None or value == []:
         return ""
     fields = Fields(value if isinstance(value, dict) else {"types": value}, spec.problems, "spec.answers")
-    reject_unknown_fields(fields, "spec.answers", "types", "may_circle")
+    reject_unknown_fields(fields, "spec.answers", "types", "allow_loop", "may_circle")
     if not fields.has("types"):
         fields.add_problem("spec.answers.types", "missing; send the event types that the handler returns")
     types = _string_or_list(fields, "types")

@@ -455,7 +455,7 @@ def _loop_conditions(description: Json, observed: Observed) -> Iterator[Conditio
         reason=Reason.LOOP_STOPPED,
         title="A loop of events was stopped",
         cause="the function's own events triggered it again too often",
-        note="The stopped events are dead letters. If the handler ends the loop, set spec.answers.mayCircle.",
+        note="The stopped events are dead letters. If the handler ends the loop, set spec.allowLoop.",
         since=stopped[-1]["ended_at"],
         remedies=(
             Remedy(label="View a stopped event", command=show, page=f"runs/{run_id}"),

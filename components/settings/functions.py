@@ -184,7 +184,7 @@ class FunctionSettings(Group):
     loop_detection: bool = setting(values.flag, False, variable="FUNCTION_LOOP_DETECTION")
     """Whether a chain of events stops once the same function has run 8 times in it.
 
-    `spec.answers.mayCircle` exempts a loop. If `false`, a chain stops only at a depth of 100 invocations.
+    `spec.allowLoop` exempts a loop. If `false`, a chain stops only at a depth of 100 invocations.
     """
     durable_events: str = setting(
         values.choice(SERVICE, FUNCTION), SERVICE, variable="FUNCTION_DURABLE_EVENTS"

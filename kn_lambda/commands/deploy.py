@@ -17,7 +17,7 @@ from kn_lambda.commands.missing_secrets import report_missing_values, require_se
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
-from kn_lambda.function_checks import explain_rejection, find_warnings
+from kn_lambda.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.gitignore import remedy_for_missing
@@ -136,9 +136,7 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         if short_name not in (folder.resolve().name, folder.resolve().stem):
             output.info(f"using the function name {short_name}; to choose another, use --name NAME")
     name = service.qualify_name(_apply_tenant_flag(args, short_name))
-    spec = (
-        dict(read_manifest(_function_folder(args), _stage_of(name)).get("spec") or {}) if has_folder else {}
-    )
+    spec = _read_spec(_function_folder(args), _stage_of(name)) if has_folder else {}
     function_secret = function_secret_name(name)
     # The control plane stores values from function.yaml and from flags separately. Older versions read only
     # the merged `spec`.
@@ -150,6 +148,12 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers, **_time_to_live(args, name)}
+
+
+def _read_spec(folder: Path, stage: str) -> dict[str, Any]:
+    """Return the spec in a folder's function.yaml, as it is sent. Raises CommandError."""
+    with explain_rejection(folder, stage):
+        return translate_spec(read_manifest(folder, stage).get("spec") or {})
 
 
 def _apply_tenant_flag(args: Namespace, name: str) -> str:

@@ -23,7 +23,7 @@ from kn_lambda.commands.missing_secrets import report_missing_values, require_se
 from kn_lambda.durable_functions import infer_durable_spec
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
-from kn_lambda.function_checks import explain_rejection, find_warnings
+from kn_lambda.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, sanitize
@@ -121,7 +121,7 @@ class Deployment:
             unset=list(env),
         )
         output = self._output(progress.notify if preview else progress.report)
-        spec = read_spec(inputs)
+        spec = translate_spec(read_spec(inputs))
         # `unset` exempts the variables of function.yaml that the inputs override.
         require_secrets(flags, connection, name, {"flags": {}, "file": spec}, output)
         flags.unset = []

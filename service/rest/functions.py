@@ -165,7 +165,7 @@ async def get_replay_test(
     """Return a function's latest replay test, with each invocation's result. Raises NotFound."""
     function, replay_test = function_from_path(request), description["trial"]
     if replay_test is None:
-        raise NotFound(f"{function} has no replay test; deploy it with --try, or set `try: true` in spec")
+        raise NotFound(f"{function} has no replay test; deploy it with --replay-test, or set spec.replayTest")
     invocations = await automation.replay_test_results(
         function, replay_test["id"], with_data=request.state.holder.sees_data
     )

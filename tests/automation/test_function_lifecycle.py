@@ -151,7 +151,7 @@ def test_revision_with_durable_runs_keeps_tag(world):
 
 @cases(
     ({"configuration": Configuration(on='[{"type": "order.paid"}]')}, "spec.on", False),
-    ({"configuration": Configuration(answers='{"types": ["order.paid"]}')}, "spec.answers", False),
+    ({"configuration": Configuration(answers='{"types": ["order.paid"]}')}, "spec.emits", False),
     ({"configuration": Configuration(durable=Durable())}, "spec.durable", False),
     ({"jobs": JobLimits()}, "spec.jobs", False),
     ({"configuration": Configuration(connections=("orders-db",))}, "spec.connections", True),

@@ -17,7 +17,7 @@ def test_page_is_current(generator):
 
 def test_every_function_yaml_field_is_documented():
     aliases = {
-        f"{path.rpartition('.')[0]}.{alias}"
+        f"{path.rpartition('.')[0]}.{alias}".removeprefix(".")
         for path, field in function_yaml.FIELDS.items()
         for alias in field.aliases
     }

@@ -117,7 +117,7 @@ async def test_status_reports_the_loop_until_the_next_deployment(make):
     (listed,) = (await client.json("/functions"))["functions"]
     assert listed["status"]["conditions"] == [condition]
     run = await client.json(f"/{condition['remedies'][0]['page']}")
-    assert "mayCircle" in run["error"]["message"]
+    assert "allowLoop" in run["error"]["message"]
 
     world.clock.now = REAL.now()
     world.put(b"def handler(event):\n    return 2\n")

@@ -4,6 +4,7 @@ from typing import Final
 
 from automation.events.configuration import ENV_PREFIX, Layers
 from automation.events.field_readers import Fields, section
+from automation.events.function_spec.aliases import to_wire_names
 from automation.events.function_spec.settings import parse_configuration
 
 _UNSETTABLE: Final = {
@@ -18,7 +19,10 @@ _UNSETTABLE: Final = {
 def parse_layers(fields: Fields) -> Layers:
     """Read the settings from function.yaml, those that flags set, and those that flags unset."""
     layers = section(fields, "layers", "file", "flags", "unset")
-    file, flags = (section(layers, name) for name in ("file", "flags"))
+    file, flags = (
+        Fields(to_wire_names(section(layers, name)), layers.problems, layers.path(name))
+        for name in ("file", "flags")
+    )
     configurations = [parse_configuration(layer) for layer in (file, flags)]
     in_file, by_flags = (
         parsed.settings | {name for name in ("jobs", "handler", "public") if _mentions(layer, name)}

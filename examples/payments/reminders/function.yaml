@@ -1,5 +1,5 @@
 spec:
-  answers: [invoice.overdue]
+  emits: [invoice.overdue]
   schedules:
     - {name: weekly, schedule: "0 8 * * mon", timeZone: UTC}
 stages:

@@ -1,7 +1,7 @@
 spec:
   http: {public: true}
   secrets: [WEBHOOK_KEY]
-  answers: [payment.received]
+  emits: [payment.received]
   scaling: {maxReplicas: 10}
 stages:
   pr-*:

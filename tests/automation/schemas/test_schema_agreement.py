@@ -35,6 +35,7 @@ COMPANION_FIELDS = {
     "job": {"payload": 1},
     "source": {"runtime": {"language": "python"}},
     **{name: {"language": "python"} for name in ("runtime", "version")},
+    "allowLoop": {"emits": ["a"]},
     "tag": {"repository": "r.test/a"},
     "parserId": {"thirdPartyId": "a"},
     **{name: {"parserId": "a"} for name in ("thirdPartyId", "organizationId")},
@@ -44,6 +45,7 @@ COMPANION_FIELDS = {
 
 BEYOND_SCHEMAS = (
     "conflicts with",  # one value given twice, in two spellings
+    "is another name for",  # one field given under two names
     "is greater than",  # one number above another: replicas, requests and limits
     "do not increase",  # the order of a list
     ": duplicate ",  # two objects of a list that share one field

@@ -31,7 +31,8 @@ INTRODUCTION: Final = """\
 
 function.yaml is an optional file in a function's folder. It contains the function's specification. Unknown
 fields under `spec` are rejected. [Deploy a function](../guides/deploy.md#configure-a-function) explains how
-the file and the flags of `kn-lambda deploy` combine.
+the file and the flags of `kn-lambda deploy` combine. Some fields have an alias, which means the same. Use
+only one name for each field.
 
 The data of a deployment event has the same format, without [`stages`](#stages) and
 [`spec.secrets`](#specsecrets), which the CLI resolves. The control plane serves the event's JSON Schema at
@@ -193,9 +194,16 @@ FIELDS: Final = {
     "on[].subject": Field("any subject", "'on': [{type: order.paid, subject: 'eu-*'}]"),
     "on[].filters": Field(_NONE, "'on': [{filters: [{suffix: {type: .paid}}, {cesql: EXISTS vip}]}]"),
     "eventing": Field(_NONE, "eventing: {triggers: [{filter: {attributes: {type: order.paid}}}]}"),
-    "answers": Field(_NONE, "answers: [invoice.created]", "custom-events.md#declare-published-event-types"),
-    "answers.types": Field(_REQUIRED, "answers: {types: [invoice.created]}"),
-    "answers.mayCircle": Field("`false`", "answers: {types: [invoice.created], mayCircle: true}"),
+    "emits": Field(
+        _NONE, "emits: [invoice.created]", "custom-events.md#declare-published-event-types", ("answers",)
+    ),
+    "emits.types": Field(_REQUIRED, "emits: {types: [invoice.created]}"),
+    "allowLoop": Field(
+        "`false`",
+        "emits: [page.requested], allowLoop: true",
+        "custom-events.md#loop-detection",
+        ("emits.allowLoop", "emits.mayCircle"),
+    ),
     "schedules": Field(_NONE, _SCHEDULE, "schedules.md"),
     "schedules[].name": Field(_REQUIRED, "schedules: [{name: hourly, schedule: '@hourly'}]"),
     "schedules[].schedule": Field(_REQUIRED, "schedules: [{name: weekdays, schedule: '0 7 * * mon-fri'}]"),
@@ -236,11 +244,16 @@ FIELDS: Final = {
         _code(FailureLimit.watch_seconds), "rollout: {failures: {percent: 5, watchSeconds: 300}}"
     ),
     "canary": Field("the steps in `rollout`", "canary: [10, 50]"),
-    "try": Field("`false`", "try: true", "replay-tests.md#replay-tests"),
-    "calls": Field("a sample of invocations is stored", "calls: false", "replay-tests.md#invocation-history"),
-    "calls.mask": Field(_NONE, "calls: {mask: [email, iban]}", "replay-tests.md#mask-sensitive-data"),
-    "calls.requests": Field(
-        "`false`", "calls: {requests: true}", "replay-tests.md#record-outgoing-http-requests"
+    "replayTest": Field("`false`", "replayTest: true", "replay-tests.md#replay-tests", ("try",)),
+    "history": Field(
+        "a sample of invocations is stored",
+        "history: false",
+        "replay-tests.md#invocation-history",
+        ("calls",),
+    ),
+    "history.mask": Field(_NONE, "history: {mask: [email, iban]}", "replay-tests.md#mask-sensitive-data"),
+    "history.requests": Field(
+        "`false`", "history: {requests: true}", "replay-tests.md#record-outgoing-http-requests"
     ),
     "jobs": Field("none; the function cannot run as a Job", "jobs: {}", "jobs.md"),
     "jobs.timeoutSeconds": Field(
