@@ -5,7 +5,10 @@ COMMANDS = {
     "dev": ("run functions locally and restart them when a file changes", "dev:dev"),
     "deploy": ("build and deploy function folders, and print their URLs", "deploy_folders:deploy_folders"),
     "plan": ("show what `deploy` would change", "deploy:plan"),
-    "trial": ("show the results of the replay test that `deploy --try` started", "changes:trial"),
+    "replay-test": (
+        "show the results of the replay test that `deploy --replay-test` started",
+        "changes:show_replay_test",
+    ),
     "approve": ("approve a plan, or list the plans that are pending approval", "changes:approve"),
     "reject": ("reject a plan that is pending approval", "changes:reject"),
     "invoke": ("invoke a function and print its response", "calls:invoke"),
@@ -93,6 +96,25 @@ COMMANDS = {
 A command group has no function.
 """
 
+SECTIONS = {
+    "Everyday commands": ("init", "dev", "deploy", "invoke", "logs", "ls", "describe", "secret", "rollback"),
+    "Plan and roll out changes": (
+        "plan",
+        "approve",
+        "reject",
+        "replay-test",
+        "promote",
+        "restart",
+        "delete",
+        "stage",
+    ),
+    "Inspect and troubleshoot": ("runs", "build", "history", "diff", "why", "events", "console", "doctor"),
+    "Send and recover events": ("send", "dlq", "backlog"),
+    "Configure the CLI": ("context", "login", "completion"),
+    "Run and administer a platform": ("run", "demo", "env", "token", "tenants"),
+}
+"""The top-level commands by task, in the order of `kn-lambda --help`."""
+
 _WITHOUT_STAGE = ("init", "token", "tenants", "stage", "context", "login", "completion", "run", "demo", "env")
 STAGE_COMMANDS = frozenset(name for name in COMMANDS if name.split()[0] not in _WITHOUT_STAGE) | {"env test"}
 """The commands that act on the stage that `--stage` selects."""
@@ -103,6 +125,7 @@ ALIASES = {
     "get": "describe",
     "status": "describe",
     "dead": "dlq",
+    "trial": "replay-test",
     "rm": "delete",
     "build list": "build ls",
     "dlq list": "dlq ls",
@@ -113,20 +136,25 @@ ALIASES = {
     "stage rm": "stage delete",
     "token list": "token ls",
 }
-FORMER_COMMANDS = ("get", "dead", "dead ls", "dead show", "dead replay", "dead purge")
-"""Former command names. They are hidden from the help, but older control planes mention them in hints."""
+FORMER_COMMANDS = ("get", "trial", "dead", "dead ls", "dead show", "dead replay", "dead purge")
+"""Former command names. They are hidden from the help, but control planes may mention them in hints."""
 
 
 def overview(group: str = "") -> str:
     """Return the help text for all commands, or for a command group."""
     prefix = f"{group} " if group else ""
-    names = [name for name in COMMANDS if name.startswith(prefix) and " " not in name[len(prefix) :]]
-    listing = "\n".join(f"  {name[len(prefix) :]:<12}{COMMANDS[name][0]}" for name in names)
-    title = "Deploy and operate functions on Kubernetes."
     if group:
         text = COMMANDS[group][0]
         title = f"{text[0].upper()}{text[1:]}."
+        listing = _format_commands(tuple(name for name in COMMANDS if name.startswith(prefix)))
+    else:
+        title = "Deploy and operate functions on Kubernetes."
+        listing = "\n\n".join(f"{heading}:\n{_format_commands(names)}" for heading, names in SECTIONS.items())
     return (
         f"usage: kn-lambda {prefix}COMMAND [...]\n\n{title}\n\n{listing}\n\n"
         f"Run `kn-lambda {prefix}COMMAND --help` for details of a command."
     )
+
+
+def _format_commands(names: tuple[str, ...]) -> str:
+    return "\n".join(f"  {name.rpartition(' ')[2]:<13}{COMMANDS[name][0]}" for name in names)

@@ -46,8 +46,10 @@ def remedy_commands(conditions: Iterable[Json]) -> list[str]:
 
 
 def use_documented_name(command: str | None) -> str:
-    """Replace a former command name in a command that the control plane suggests."""
-    name, space, arguments = (command or "").partition(" ")
+    """Replace the former names in a command that the control plane suggests."""
+    from automation.functions.texts import modernize_command
+
+    name, space, arguments = modernize_command(command or "").partition(" ")
     return (ALIASES[name] if name in FORMER_COMMANDS else name) + space + arguments
 
 

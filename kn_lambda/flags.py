@@ -10,6 +10,7 @@ from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.errors import CommandError, Exit
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from typing import Any, NoReturn
 
     Flag = tuple[tuple[str, ...], dict[str, Any]]
@@ -165,7 +166,7 @@ _SPEC = (
     _flag("--image", "deploy this container image instead of building the code"),
     _switch("--force", "build even if the code is unchanged"),
     _switch(
-        "--try",
+        "--replay-test --try",
         "replay recent invocations against the new code first, and roll out only if all responses match",
         dest="tries",
     ),
@@ -233,7 +234,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "deploy": (_FOLDER, *_SPEC, _TTL, *_CHANGE_FLAGS, *_WAIT_FLAGS, _YES, *_MULTI_FOLDER_FLAGS),
     "plan": (_FOLDER, *_SPEC, _TTL, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
-    "trial": (_FUNCTION,),
+    "replay-test": (_FUNCTION,),
     "approve": (
         _positional("pending_plan", f"{_PLAN_ID} (default: list the pending plans)", "PLAN", default=""),
         _dry_run("show the plan without approving it"),
@@ -310,7 +311,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "percent", "the canary's traffic percentage (default: the next step)", type=int, default=None
         ),
         _switch("--all", "send all traffic to the canary and skip the remaining steps"),
-        _flag("--trial", "roll out the build that this replay test is blocking", "ID"),
+        _flag(
+            "--replay-test --trial",
+            "roll out the build that this replay test is blocking",
+            "ID",
+            dest="trial",
+        ),
         *_CHANGE_FLAGS,
     ),
     "diff": (
@@ -405,7 +411,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "token create": (
         _positional("token_name", "a name for the token, such as ci", "NAME"),
         _flag(
-            "--rights",
+            "--permissions --rights",
             "comma-separated permissions: read, operate, data, deploy, approve or tokens (default: read)",
             "LIST",
             default="read",
@@ -555,8 +561,8 @@ EXAMPLES = {
         "secret set --shared WEBHOOK_KEY",
     ),
     "token create": (
-        "token create ci --tenant acme --rights deploy",
-        "token create previews --tenant acme --stage 'pr-*' --temporary-only --rights deploy",
+        "token create ci --tenant acme --permissions deploy",
+        "token create previews --tenant acme --stage 'pr-*' --temporary-only --permissions deploy",
     ),
     "env restore": ("env restore --dry-run", "env restore --from backup.zip"),
     "context set": ("context set dev --server https://lambda.example.com --token-stdin < token",),
@@ -593,6 +599,8 @@ _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _FLAG_TYPO_RATIO = 0.7
 _STAGE_NAMES = ("production", "staging")
 """Stages that other tools select with a flag of their own, such as `--prod`."""
+_RENAMED_FLAGS = ("--permissions", "--replay-test")
+"""Flags that cannot be combined with their alias. Scripts may rely on combining older pairs of names."""
 _TOKEN_COMMANDS = ("login", "context set")
 KEY_ONLY_MESSAGE = (
     "pass only the key, not the value: arguments are visible to other users and are saved in the "
@@ -649,6 +657,16 @@ class Parser(argparse.ArgumentParser):
             return f"; did you mean --{matches[0]}?"
         stage = name if name in _STAGE_NAMES else find_similar(name, _STAGE_NAMES)
         return f"; did you mean --stage {stage}?" if stage and "stage" in known else ""
+
+
+def reject_both_names(command: str, arguments: Sequence[str]) -> None:
+    """Raise CommandError if the arguments have a renamed flag under both of its names."""
+    typed = {word.partition("=")[0] for word in arguments}
+    for names, _ in FLAGS.get(command, ()):
+        if names[0] in _RENAMED_FLAGS and typed.issuperset(names):
+            raise CommandError(
+                f"{names[1]} is another name for {names[0]}; remove one of them", Exit.USAGE_ERROR
+            )
 
 
 def parse_duration(text: str) -> float:

@@ -56,12 +56,13 @@ def _dispatch(argv: list[str]) -> int:
         from kn_lambda.commands.env import env
 
         return env(arguments)
-    from kn_lambda.flags import build_parser
+    from kn_lambda.flags import build_parser, reject_both_names
     from kn_lambda.hints import program_name, remember_invocation
     from kn_lambda.ignored_input import find_empty_arguments, find_repeated_flags
     from kn_lambda.output import Output
 
     args = build_parser(command, program_name(sys.argv[0])).parse_intermixed_args(arguments)
+    reject_both_names(command, arguments)
     remember_invocation(args)
     for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
         Output(colour=args.color).warn(warning)

@@ -52,7 +52,7 @@ def print_reply(
             output.info("  nothing was changed; to see every object and changed line of code: -o json")
             output.info(f"  to apply exactly this plan: --plan-id {reply['plan_id']}")
         if reply.get("can_be_tried") and all(line["about"] != "calls" for line in reply["summary"]):
-            output.info("  to run a replay test on recent invocations first: --try")
+            output.info("  to run a replay test on recent invocations first: --replay-test")
         return Exit.DONE
     if reply["status"] == "parked":
         show_plan(reply, output)

@@ -69,7 +69,8 @@ def wait(
             return function
         if condition.reason is Reason.TRIED:
             remedies = "".join(
-                f"\n  to {remedy.label.lower()}: kn-lambda {remedy.command}" for remedy in condition.remedies
+                f"\n  to {remedy.label.lower()}: kn-lambda {conditions.use_documented_name(remedy.command)}"
+                for remedy in condition.remedies
             )
             raise CommandError(
                 f"nothing was rolled out; {condition.note.lower().removesuffix('.')}{remedies}", Exit.WAITS

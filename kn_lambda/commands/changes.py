@@ -1,4 +1,4 @@
-"""`approve`, `reject`, `trial`, `promote`, `rollback` and `delete`."""
+"""`approve`, `reject`, `replay-test`, `promote`, `rollback` and `delete`."""
 
 import time
 from argparse import Namespace
@@ -65,7 +65,7 @@ def reject(args: Namespace, output: Output) -> None:
     output.result(response, sanitize(response["message"]), [args.pending_plan])
 
 
-def trial(args: Namespace, output: Output) -> None:
+def show_replay_test(args: Namespace, output: Output) -> None:
     """Print the verdict of the latest replay test, and each invocation whose response differs."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
@@ -89,7 +89,7 @@ def trial(args: Namespace, output: Output) -> None:
     )
     show_commands = [f"runs show {entry['id'][:RUN_CHARACTERS]}" for entry in differing[:1]]
     conditions.print_next_commands(
-        [*show_commands, *(entry for entry in next_commands if not entry.startswith("trial "))], output
+        [*show_commands, *(entry for entry in next_commands if not entry.startswith("replay-test "))], output
     )
 
 
@@ -99,7 +99,7 @@ def promote(args: Namespace, output: Output) -> int:
         raise CommandError("specify either a percentage or --all, not both", Exit.USAGE_ERROR)
     if args.trial and (args.all or args.percent is not None):
         raise CommandError(
-            "--trial cannot be combined with a percentage or --all; it rolls out like `deploy`",
+            "--replay-test cannot be combined with a percentage or --all; it rolls out like `deploy`",
             Exit.USAGE_ERROR,
         )
     with connect_service(args) as service:

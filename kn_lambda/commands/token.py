@@ -18,7 +18,7 @@ from kn_lambda.targets import describe_scope
 
 def create(args: Namespace, output: Output) -> None:
     """Create a token, and print it on standard output."""
-    permissions = [permission.strip() for permission in args.rights.split(",")]
+    permissions = [permission.strip() for permission in args.permissions.split(",")]
     with connect_service(args) as service:
         body = {"name": args.token_name, "rights": permissions, "tenant": _select_scope(args, service)}
         if args.temporary_only:  # An earlier release rejects the field.

@@ -25,7 +25,7 @@ def format_command(event: Mapping[str, Any]) -> str:
     command, field = _COMMANDS.get(short_event_type(event["type"]), ("", ""))
     reason = data.pop("reason", None) if command.startswith(("rollback", "promote", "delete")) else None
     value = data.pop(field, None)
-    trial = ["--trial", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
+    trial = ["--replay-test", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
     if not command or data or not event.get("subject"):
         subject = ["--subject", event["subject"]] if event.get("subject") else []
         return _shell_join("send", event["type"], *subject, _to_json(event.get("data") or {}))

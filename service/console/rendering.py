@@ -139,6 +139,7 @@ _ENVIRONMENT.filters.update(
     lines=_indented_json,
     kind=texts.short_event_type,
     command_line=format_command,
+    modernized=texts.modernize_command,
     quoted=shlex.quote,
     tuple=tuple,
     numbered=diff_lines.number_lines,

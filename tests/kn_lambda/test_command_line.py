@@ -6,6 +6,7 @@ import sys
 from importlib import import_module
 
 from kn_lambda.command_list import ALIASES, COMMANDS
+from kn_lambda.conditions import use_documented_name
 from kn_lambda.errors import Exit
 from kn_lambda.flags import EXAMPLES, FLAGS, build_parser
 from kn_lambda.function_names import fill_default_name, name_from_folder
@@ -14,6 +15,7 @@ from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
     ROOT,
+    Like,
     containing,
     handlers,
     json_response,
@@ -52,6 +54,32 @@ def test_docs_list_all_commands_and_statuses():
 @cases(*DOCUMENTED, *SHOWN_BY_HELP)
 def test_examples_parse(line):
     assert parse_command_line(line)
+
+
+def test_help_lists_each_command_once_with_everyday_commands_first(cli):
+    text = cli("--help").out
+
+    assert sorted(re.findall(r"(?m)^  (\S+)  ", text)) == sorted(name for name in COMMANDS if " " not in name)
+    assert text.split("\n\n")[2] == Like("Everyday commands:\n  init …\n  deploy …")
+
+
+@cases(
+    ("token create ci --rights read --permissions=deploy", "--rights is another name for --permissions"),
+    ("deploy --try --replay-test", "--try is another name for --replay-test"),
+    ("promote f --replay-test 1 --trial 2", "--trial is another name for --replay-test"),
+)
+def test_flag_with_both_names_is_rejected(line, message, cli):
+    assert cli(line) == (Exit.USAGE_ERROR, "", containing(message))
+
+
+@cases(
+    ("trial shop/f", "replay-test shop/f"),
+    ("promote shop/f --trial 1", "promote shop/f --replay-test 1"),
+    ("deploy --try", "deploy --replay-test"),
+    ("logs shop/trial", "logs shop/trial"),
+)
+def test_suggested_command_has_documented_names(suggested, printed):
+    assert use_documented_name(suggested) == printed
 
 
 def test_help_avoids_slow_imports():

@@ -10,7 +10,7 @@ from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, page, parse_command_line
 
 READ_ONLY = {
-    *("plan", "trial", "logs", "ls", "describe", "history", "events", "why", "console", "doctor"),
+    *("plan", "replay-test", "logs", "ls", "describe", "history", "events", "why", "console", "doctor"),
     *("build ls", "build logs", "runs ls", "runs show", "runs logs", "runs check", "secret ls", "token ls"),
     "stage ls",
     *("dlq ls", "dlq show", "context ls", "completion", "tenants"),
@@ -61,6 +61,10 @@ def test_mutating_commands_have_dry_run(command):
 
 @cases(
     ("get f", "describe f"),
+    ("trial f", "replay-test f"),
+    ("deploy --try", "deploy --replay-test"),
+    ("promote f --trial 1", "promote f --replay-test 1"),
+    ("token create ci --rights deploy", "token create ci --permissions deploy"),
     ("dead ls", "dlq ls"),
     ("dead list", "dlq ls"),
     ("dead purge --plan", "dlq purge --dry-run"),

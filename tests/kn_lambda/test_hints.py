@@ -32,7 +32,7 @@ PLACEHOLDER_HINTS = {
     "runs callback 1 1 DATA",
     "secret set 1 KEY",
     "send TYPE DATA --server 1",
-    "token create NAME --rights deploy",
+    "token create NAME --permissions deploy",
     "stage delete STAGE",
 }
 """Hints with placeholders for values that only the user knows."""

@@ -12,7 +12,7 @@ from pathlib import Path
 from doctor import command as doctor_command
 from engine.cli import arguments as engine_arguments
 from kn_lambda import flags
-from kn_lambda.command_list import ALIASES, COMMANDS
+from kn_lambda.command_list import ALIASES, COMMANDS, SECTIONS
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "cli.md"
 
@@ -72,11 +72,11 @@ def render() -> str:
 
 
 def _overview() -> str:
-    rows = [
-        f"| [`{name}`](#kn-lambda-{name}) | {_sentence(summary)} |\n"
-        for name, (summary, _) in COMMANDS.items()
-        if " " not in name
-    ]
+    return "\n".join(f"### {heading}\n\n{_command_table(names)}" for heading, names in SECTIONS.items())
+
+
+def _command_table(names: Iterable[str]) -> str:
+    rows = [f"| [`{name}`](#kn-lambda-{name}) | {_sentence(COMMANDS[name][0])} |\n" for name in names]
     return "| Command | Description |\n|---|---|\n" + "".join(rows)
 
 

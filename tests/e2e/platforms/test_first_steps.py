@@ -181,7 +181,7 @@ def test_application_goes_through_dev_preview_staging_and_production(home, termi
     run, folder = terminal.run_command, shutil.copytree(PAYMENTS, terminal.folder / "payments")
     summary = terminal.folder / "summary.md"
     run("source .venv/bin/activate && cd payments && git init --quiet")
-    run(f"export KN_LAMBDA_THIRD_PARTY=acme GITHUB_STEP_SUMMARY={summary}")
+    run(f"export KN_LAMBDA_TENANT=acme GITHUB_STEP_SUMMARY={summary}")
 
     def query(command):
         return json.loads(run(f"kn-lambda {command} -o json 2>/dev/null"))

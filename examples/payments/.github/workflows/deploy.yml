@@ -15,7 +15,7 @@ concurrency:
 
 env:
   KN_LAMBDA_SERVER: ${{ vars.KN_LAMBDA_SERVER }}
-  KN_LAMBDA_THIRD_PARTY: ${{ vars.KN_LAMBDA_TENANT }}
+  KN_LAMBDA_TENANT: ${{ vars.KN_LAMBDA_TENANT }}
   CLI_SOURCE: ${{ vars.KN_LAMBDA_CLI_SOURCE }}
 
 jobs:
