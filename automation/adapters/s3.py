@@ -67,7 +67,7 @@ def _to_platform_error(
     if was_listed and code in _CHANGED_CODES:
         return DependencyUnavailable(f"{url} changed while it was being read; resend the event")
     if code in _NOT_FOUND_CODES and not internal and (sender_bucket or code != "NoSuchBucket"):
-        return SourceNotFound(f"no code found at {url}; upload parser.py there and resend the event")
+        return SourceNotFound(f"no code found at {url}; upload handler.py there and resend the event")
     if code in _DENIED_CODES and sender_bucket:
         return SourceDenied(
             f"the platform is not permitted to read {url}: grant its role s3:GetObject and "

@@ -280,7 +280,7 @@ def program(code: Mapping[str, bytes], entry: str, handler_name: str = "") -> Go
     _reject_durable_sdk(imports)
     package = PACKAGE_CLAUSE.search(sources[entry])
     if package is None:
-        raise InvalidManifest(f"{entry} has no package clause; start it with `package parser`")
+        raise InvalidManifest(f"{entry} has no package clause; start it with `package handler`")
     in_code = package[1] == "main"
     location, name = locate_handler(code, entry), handler_name.rpartition(".")[2]
     if in_code and _declares(sources.values(), "main"):

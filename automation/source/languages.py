@@ -501,7 +501,7 @@ def _ambiguous_language_message(matches: list[DetectedHandler]) -> str:
 
 def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
     if not paths:
-        return "no files found; add parser.py, parser.js or parser.go"
+        return "no files found; add handler.py, handler.js or handler.go"
     main = handler_files.package_main(paths) if NODEJS in candidates else ""
     if main and not handler_files.resolve_script(paths, main):
         return (

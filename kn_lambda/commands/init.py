@@ -18,14 +18,14 @@ from service.console.starter_code import FOLDER, Starter, load_starter
 _SCHEMA_FILE: Final = ".function.schema.json"
 """A copy in the project, because no URL serves the schema to every editor."""
 _SCHEMA_COMMENT: Final = f"# yaml-language-server: $schema={_SCHEMA_FILE}\n"
-_JS_TEST: Final = "tests/parser.test.mjs"
+_JS_TEST: Final = "tests/handler.test.mjs"
 _PROJECT: Final = "project"
 """Subfolder of the templates with the files that the console does not use."""
 _TEST_FILES: Final = {
-    "python": "test_parser.py",
+    "python": "test_handler.py",
     "nodejs": _JS_TEST,
     "typescript": _JS_TEST,
-    "go": "parser_test.go",
+    "go": "handler_test.go",
 }
 _TEST_COMMANDS: Final = {
     "python": ("pip install -r requirements.txt", "python -m unittest"),
@@ -75,7 +75,7 @@ def _starter_files(starter: Starter) -> dict[str, str]:
     files |= starter.files
     for name in (language.file, _TEST_FILES[language.name]):
         if (project / name).exists():
-            files[name] = (project / name).read_text("utf-8").replace("../parser.js", f"../{language.file}")
+            files[name] = (project / name).read_text("utf-8").replace("../handler.js", f"../{language.file}")
     return files | {MANIFESTS[0]: _SCHEMA_COMMENT + files.get(MANIFESTS[0], "spec:\n")}
 
 

@@ -59,10 +59,10 @@ TEMPLATE_ALIASES: Final[Mapping[str, str]] = {"request": "http", "clock": "cron"
 LANGUAGES: Final[Mapping[str, Language]] = {
     one.name: one
     for one in (
-        Language("python", "Python", "parser.py", "requirements.txt", "requests==2.32.5"),
-        Language("nodejs", "JavaScript", "parser.js", *_NPM),
-        Language("typescript", "TypeScript", "parser.ts", *_NPM),
-        Language("go", "Go", "parser.go", "go.mod", _MODULE, f"{_MODULE}\n\ngo 1.24\n"),
+        Language("python", "Python", "handler.py", "requirements.txt", "requests==2.32.5"),
+        Language("nodejs", "JavaScript", "handler.js", *_NPM),
+        Language("typescript", "TypeScript", "handler.ts", *_NPM),
+        Language("go", "Go", "handler.go", "go.mod", _MODULE, f"{_MODULE}\n\ngo 1.24\n"),
     )
 }
 

@@ -26,7 +26,7 @@ async def test_highlights_and_escapes_code(browser, server, world):
     await page.goto(f"{server.address}/console/new")
     code = f'def iffy(e):  # if "no"\n    return e.type // 2, "#1"\n{HOSTILE}'
 
-    await page.get_by_label("parser.py").fill(code)
+    await page.get_by_label("handler.py").fill(code)
 
     assert await page.locator(".colours span").all_inner_texts() == [
         "def",

@@ -146,14 +146,14 @@ async def test_creates_function_and_keeps_draft(page):
     await page.get_by_role("link", name="New function").click()
     await page.locator("kept-draft:defined").wait_for(state="attached")  # Its script saves the draft.
     await page.get_by_label("Name").fill("shop/vat")
-    await page.get_by_label("parser.py").fill("def handler(event):\n    return 8.1\n\n\n# VAT\n")
+    await page.get_by_label("handler.py").fill("def handler(event):\n    return 8.1\n\n\n# VAT\n")
     assert await page.locator("numbered-lines pre").inner_text() == "1\n2\n3\n4\n5\n6"
     await check_page(page)
     await page.get_by_role("link", name="JavaScript").click()
-    await page.get_by_label("parser.js").wait_for()
+    await page.get_by_label("handler.js").wait_for()
     await page.get_by_role("link", name="Python").click()
     await page.get_by_text("Your unsaved draft was restored").wait_for()
-    assert "return 8.1" in await page.get_by_label("parser.py").input_value()
+    assert "return 8.1" in await page.get_by_label("handler.py").input_value()
 
     await page.get_by_role("button", name="Deploy").click()
     await page.get_by_role("heading", name="shop/vat").wait_for()

@@ -22,11 +22,11 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     assert "is ready" in stderr
     assert json.loads((await kn(GREET)).out)["greeting"] == "Hello, Ada!"
 
-    code = tmp_path / "first" / "parser.py"
+    code = tmp_path / "first" / "handler.py"
     code.write_text(code.read_text().replace("Hello", "Howdy"))
     assert (await kn("plan first --expect-no-changes", Exit.CHANGES)).out.splitlines() == [
         "traffic  revision 2 receives all traffic in place of revision 1",
-        "code     1 file, +1 \N{MINUS SIGN}1: parser.py",
+        "code     1 file, +1 \N{MINUS SIGN}1: handler.py",
         "cost     at most $33.67 per month, unchanged",
     ]
     stderr = (await kn("deploy first --env MODE=fast --canary 50 --reason 'ticket 42'")).err
@@ -41,7 +41,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     assert (await kn("diff first")).out == containing("Howdy…MODE")
     plan = (await kn("rollback first --plan")).out
     assert re.search(r"^rollback +revision 1, deployed \S+ \S+ UTC by local$", plan, re.MULTILINE)
-    assert "1 file, +1 \N{MINUS SIGN}1: parser.py" in plan
+    assert "1 file, +1 \N{MINUS SIGN}1: handler.py" in plan
     await kn("rollback first")
     assert "Hello" in (await kn(GREET)).out
     assert "no earlier healthy revision" in (await kn("rollback first", Exit.USAGE_ERROR)).err

@@ -328,10 +328,10 @@ def test_doctor_blames_the_token_if_the_api_port_rejects_it(cli, server, monkeyp
 
 
 @cases(
-    ("", ".function.schema.json event.json function.yaml parser.py requirements.txt test_parser.py"),
+    ("", ".function.schema.json event.json function.yaml handler.py requirements.txt test_handler.py"),
     (
         "--language go",
-        ".function.schema.json event.json function.yaml go.mod knlambda parser.go parser_test.go",
+        ".function.schema.json event.json function.yaml go.mod handler.go handler_test.go knlambda",
     ),
 )
 def test_init_writes_files_and_deploy_hint(flags, files, cli, here):

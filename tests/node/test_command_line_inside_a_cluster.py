@@ -21,7 +21,7 @@ def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) ->
     status, started = kn("deploy", "typed", "--no-wait", "-o", "json")
     assert (status, json.loads(started)["status"]) == (Exit.DONE, "started")
     status, log = kn("build", "logs", "typed")
-    assert (status, "parser" in log or "COPY" in log) == (Exit.DONE, True)
+    assert (status, any(word in log for word in ("handler", "parser", "COPY"))) == (Exit.DONE, True)
     eventually(lambda: json.loads(kn("get", "typed", "-o", "json")[1])["revision"] == 1)
     assert "tp/typed" in kn("ls", "-o", "name")[1].split()
 

@@ -118,7 +118,7 @@ def test_large_archive_spools_and_full_disk_is_retryable(monkeypatch):
     (CODE | {"lib": "", "lib/a.py": ""}, "lib is both a file and a directory; remove one of them"),
     (CODE | {f"{number}.txt": "" for number in range(10_001)}, "10002 files; the limit is 10000"),
     ({"my parser.py": ""}, "may contain only letters"),
-    ({}, "no files found; add parser.py, parser.js or parser.go"),
+    ({}, "no files found; add handler.py, handler.js or handler.go"),
 )
 def test_rejects_invalid_files(files, problem):
     with expect_error(problem):

@@ -43,7 +43,7 @@ def test_ignores_test_and_tool_files(beside):
 
 
 @cases(
-    ("", None, "no files found; add parser.py, parser.js or parser.go"),
+    ("", None, "no files found; add handler.py, handler.js or handler.go"),
     ("index.js main.py", None, "set `language` to one of python, nodejs"),
     ("parser.js parser.py", None, "parser.py, parser.js are in different"),
     ("a.py b.py", None, "name the handler file parser.py or parser.js"),

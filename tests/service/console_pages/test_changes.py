@@ -164,12 +164,12 @@ async def test_editor_diffs_against_current_revision(author, hello):
 
 async def test_new_function_deploys_from_template(author, hello):
     for template, language, *shown in [
-        ("call", "go", "parser.go", "Hello, "),
-        ("event", "typescript", "parser.ts", 'name="on" value="order.created"'),
-        ("cron", "nodejs", "parser.js", 'name="schedule" value="0 * * * *"'),
-        ("workflow", "go", "parser.py", "aws-durable-execution-sdk-python=="),
-        ("request", "python", "parser.py", 'name="template" value="http"'),
-        ("poem", "cobol", "parser.py", "Hello, "),
+        ("call", "go", "handler.go", "Hello, "),
+        ("event", "typescript", "handler.ts", 'name="on" value="order.created"'),
+        ("cron", "nodejs", "handler.js", 'name="schedule" value="0 * * * *"'),
+        ("workflow", "go", "handler.py", "aws-durable-execution-sdk-python=="),
+        ("request", "python", "handler.py", 'name="template" value="http"'),
+        ("poem", "cobol", "handler.py", "Hello, "),
     ]:
         assert_shows(
             await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"'

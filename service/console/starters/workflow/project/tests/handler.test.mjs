@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { pay } from "../parser.js";
+import { pay } from "../handler.js";
 
 test("pays nothing without approval", async () => {
   const context = { step: (name, action) => action(), waitForCallback: async () => "false" };

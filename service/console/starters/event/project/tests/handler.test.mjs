@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { handler } from "../parser.js";
+import { handler } from "../handler.js";
 import { createContext } from "./context.mjs";
 
 test("confirms an order", async () => {

@@ -1,6 +1,6 @@
 import unittest
 
-from parser import app
+from handler import app
 
 
 class HandlerTest(unittest.TestCase):

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { GET } from "../parser.js";
+import { GET } from "../handler.js";
 
 test("greets by name", async () => {
   const response = GET(new Request("http://localhost/?name=Ada"));

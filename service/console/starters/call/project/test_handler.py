@@ -1,6 +1,6 @@
 import unittest
 
-from parser import handler
+from handler import handler
 
 
 class HandlerTest(unittest.TestCase):

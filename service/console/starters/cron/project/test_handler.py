@@ -1,7 +1,7 @@
 import unittest
 from datetime import UTC, datetime
 
-from parser import handler
+from handler import handler
 
 
 class HandlerTest(unittest.TestCase):

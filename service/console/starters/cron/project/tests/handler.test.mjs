@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import { handler } from "../parser.js";
+import { handler } from "../handler.js";
 
 test("returns the current time", async () => {
   const startedAt = new Date();

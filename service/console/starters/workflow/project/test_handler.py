@@ -1,7 +1,7 @@
 import unittest
 from unittest.mock import Mock
 
-from parser import handler
+from handler import handler
 
 
 class HandlerTest(unittest.TestCase):
