@@ -4,7 +4,7 @@ runtime:
   name: python
   options:
     toolchain: pip
-    virtualenv: .venv # Pulumi creates it from requirements.txt. The built-in engine uses its own Python.
+    virtualenv: .venv # Pulumi creates it from requirements.txt. The standalone engine uses its own Python.
 stackConfigDir: stacks
 
 # The keys that most environments set. docs/reference/stack-keys.md lists all keys.

@@ -1,4 +1,4 @@
-"""`make bench-engine`: stack updates by the built-in engine against a real API server.
+"""`make bench-engine`: stack updates by the standalone engine against a real API server.
 
 Each stack resembles a function's: a component with a ConfigMap, a Knative Service and a Trigger. The API
 server and etcd run on the same machine, and their CPU time is reported separately.
@@ -244,7 +244,7 @@ def measure(arguments: argparse.Namespace) -> dict[str, Any]:
 
 
 def speedup(ours: Any, theirs: Any, *, rate: bool) -> float:
-    """Return the built-in engine's speedup, from medians, total CPU times or rates."""
+    """Return the standalone engine's speedup, from medians, total CPU times or rates."""
     our_value, their_value = (
         value.get("p50", sum(value.values())) if isinstance(value, dict) else value
         for value in (ours, theirs)

@@ -1,4 +1,4 @@
-"""An embedded deployment engine: runs Pulumi programs in this process and keeps Pulumi's state format.
+"""The standalone engine, which runs Pulumi programs in this process and keeps Pulumi's state format.
 
 The SDK's resource monitor is an object in this process, and providers are written in Python. The engine is
 independent of the resources that it deploys.

@@ -318,6 +318,6 @@ def _program_error(error: Exception) -> str:
     if _UNSUPPORTED_BY_CLI not in text:
         return text
     return (
-        f"{text} (This refers to the embedded engine, which does not support the feature. Remove it, or "
+        f"{text} (This refers to the standalone engine, which does not support the feature. Remove it, or "
         "run the stack with Pulumi's own engine)"
     )

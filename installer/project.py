@@ -65,7 +65,7 @@ def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path
     """Make a folder in the project its state backend, unless it has one. Return that folder."""
     url = named_backend(flag, env, project)
     is_explicit = has_explicit_backend(project, flag, env)
-    # A login to Pulumi Cloud is for other projects, because the built-in engine cannot use it.
+    # A login to Pulumi Cloud is for other projects, because the standalone engine cannot use it.
     if url and (
         is_explicit or not url.startswith(("http://", "https://")) or list_initialized_stacks(project)
     ):

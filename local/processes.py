@@ -1,6 +1,6 @@
 """Starts and stops the processes of `run` and `demo`: emulator, environment and control plane.
 
-They are connected in the same way as in a real deployment. The emulator replaces the cloud, the built-in
+They are connected in the same way as in a real deployment. The emulator replaces the cloud, the standalone
 engine creates the environment from `__main__.py` and `stacks/`, and environment variables configure the
 control plane.
 """

@@ -1,6 +1,6 @@
 """Creates the local environment with the program and stack file of `pulumi up -s local`.
 
-The embedded engine applies it through the emulated API server. Only the stack configuration is specific
+The standalone engine applies it through the emulated API server. Only the stack configuration is specific
 to the local platform: loopback addresses and storage keys.
 """
 

@@ -24,9 +24,9 @@ def create(settings: AutomationSettings) -> DeploymentEngine:
     """
     if settings.engine not in ENGINES:
         raise ValueError(f"engine is {settings.engine!r}; set it to one of {', '.join(ENGINES)}")
-    # Configuration for Pulumi and the built-in engine, either of which can take over a stack. ConfigMaps are
-    # updated in place, because replacing one would briefly leave a running function without it. The cluster
-    # identifier prevents replacements when the API server's address changes.
+    # Configuration for Pulumi and the standalone engine, either of which can take over a stack. ConfigMaps
+    # are updated in place, because replacing one would briefly leave a running function without it. The
+    # cluster identifier prevents replacements when the API server's address changes.
     config = {
         "kubernetes:enableConfigMapMutable": "true",
         "kubernetes:clusterIdentifier": settings.environment,

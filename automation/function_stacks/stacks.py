@@ -1,4 +1,4 @@
-"""Function stacks, updated by the built-in engine.
+"""Function stacks, updated by the embedded engine.
 
 Every write of a stack's state is conditional on the version that it was derived from. A process that has
 written its lease into the state therefore owns the stack until it releases the lease or the lease expires.

@@ -20,7 +20,7 @@ REPAIRABLE_KINDS: Final = (
 """Kinds of a function's objects whose drift can be repaired."""
 
 DEFAULT_CHECKS_PER_MINUTE: Final = 30
-"""Stacks checked per minute by the built-in engine.
+"""Stacks checked per minute by the embedded engine.
 
 Pulumi's CLI takes seconds per check, so its default is 0.
 """

@@ -1,4 +1,4 @@
-"""The AWS provider of the embedded engine, for package `aws`, based on boto3.
+"""The AWS provider of the standalone engine, for package `aws`, based on boto3.
 
 boto3 is imported by the first call to AWS, not by this module.
 """

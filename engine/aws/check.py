@@ -80,7 +80,7 @@ def _to_json(value: Json) -> str:
 def _failures(kind: ResourceType, inputs: Json) -> Iterator[CheckFailure]:
     for name, reason in kind.unsupported.items():
         if name in inputs:
-            yield CheckFailure(name, f"{name} is not supported by the embedded engine; {reason}")
+            yield CheckFailure(name, f"{name} is not supported by the standalone engine; {reason}")
     inputs = {name: value for name, value in inputs.items() if name not in kind.unsupported}
     yield from _check_object(kind.props, inputs, "")
     for group in kind.exclusive:

@@ -192,7 +192,7 @@ def settings_of(inputs: Properties) -> Settings:
 
 def _unknown_setting_failure(name: str) -> CheckFailure:
     if name in _UNSUPPORTED:
-        return CheckFailure(name, f"aws:{name} is not supported by the embedded engine; remove it")
+        return CheckFailure(name, f"aws:{name} is not supported by the standalone engine; remove it")
     matches = difflib.get_close_matches(name, _KNOWN, 1)
     hint = f"did you mean {matches[0]}?" if matches else f"supported settings: {', '.join(sorted(_KNOWN))}"
     return CheckFailure(name, f"aws:{name} is not a setting of the AWS provider; {hint}")

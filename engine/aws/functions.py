@@ -23,7 +23,8 @@ def call(aws: Aws, token: str, args: Json) -> Json:
     if function is None:
         supported = ", ".join(sorted(FUNCTIONS))
         raise ProviderError(
-            f"the function {token} is not supported by the embedded engine; supported functions: {supported}"
+            f"the function {token} is not supported by the standalone engine; "
+            f"supported functions: {supported}"
         )
     return function(aws, args)
 

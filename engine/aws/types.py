@@ -50,6 +50,6 @@ def unsupported_type_message(token: str) -> str:
     matches = difflib.get_close_matches(token, TYPES, 1, cutoff=0.8)
     hint = f" (did you mean {matches[0]}?)" if matches else ""
     return (
-        f"{token} is not supported by the embedded engine{hint}; run the stack with Pulumi's own engine and "
-        "provider, or create the resource outside of the stack"
+        f"{token} is not supported by the standalone engine{hint}; run the stack with Pulumi's own engine "
+        "and provider, or create the resource outside of the stack"
     )

@@ -68,7 +68,7 @@ class Providers:
     def _unsupported_error(self, package: str) -> Unsupported:
         supported = ", ".join(sorted(self._factories)) or "none"
         return Unsupported(
-            f"no provider for package {package!r}: the embedded engine has providers for {supported}; "
+            f"no provider for package {package!r}: the standalone engine has providers for {supported}; "
             "run the stack with Pulumi's own engine, or remove the package"
         )
 

@@ -50,7 +50,7 @@ class Components:
         if isinstance(provider, Constructs):
             return provider
         raise Unsupported(
-            f"{goal.type} {goal.name!r} is a remote component, and the embedded engine's provider of "
+            f"{goal.type} {goal.name!r} is a remote component, and the standalone engine's provider of "
             f"{package_of(goal.type)!r} does not implement components; remove it, or run the "
             "stack with Pulumi's own engine"
         )

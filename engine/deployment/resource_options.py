@@ -183,7 +183,7 @@ def _reject_unsupported(request: resource_pb2.RegisterResourceRequest) -> None:
     unsupported = [description for description, present in options.items() if present]
     if unsupported:
         raise Unsupported(
-            f"{request.type} {request.name!r} uses {' and '.join(unsupported)}, which the embedded engine "
+            f"{request.type} {request.name!r} uses {' and '.join(unsupported)}, which the standalone engine "
             f"does "
             "not support; remove it, or run the stack with Pulumi's own engine"
         )

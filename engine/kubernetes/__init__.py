@@ -1,4 +1,4 @@
-"""The Kubernetes provider of the embedded engine."""
+"""The Kubernetes provider of the standalone engine."""
 
 import functools
 import os

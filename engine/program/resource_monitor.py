@@ -223,8 +223,8 @@ class Monitor:
         with self._grpc_errors():
             if request.HasField("parameterization") or request.HasField("extension"):
                 raise Unsupported(
-                    f"package {request.name!r} is parameterized, which the embedded engine does not support; "
-                    "run the stack with Pulumi's own engine"
+                    f"package {request.name!r} is parameterized, which the standalone engine does not "
+                    "support; run the stack with Pulumi's own engine"
                 )
             package = Package.of(request.name, request.version, request.download_url)
             return resource_pb2.RegisterPackageResponse(ref=self._registrar.packages.register(package))
@@ -307,8 +307,8 @@ class Monitor:
     def _reject(self, feature: str) -> NoReturn:
         with self._grpc_errors():
             raise Unsupported(
-                f"the program uses {feature}, which the embedded engine does not support; remove it, or run "
-                "the stack with Pulumi's own engine"
+                f"the program uses {feature}, which the standalone engine does not support; remove it, or "
+                "run the stack with Pulumi's own engine"
             )
         raise AssertionError
 

@@ -120,7 +120,7 @@ def reject_unmanaged(document: Document) -> None:
     """Raise Unsupported if the state holds resources that this engine cannot deploy."""
     if unmanaged := sorted(document.features & UNMANAGED_FEATURES):
         raise Unsupported(
-            f"the state uses {', '.join(unmanaged)}, which the embedded engine does not support; run the "
+            f"the state uses {', '.join(unmanaged)}, which the standalone engine does not support; run the "
             "stack with Pulumi's own engine"
         )
 

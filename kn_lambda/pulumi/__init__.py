@@ -9,7 +9,7 @@
   deployment        plans and deploys a Function with the CLI's code
   secret_variables  stores secret variables in the function's Secret
   server            serves the provider to Pulumi's CLI over gRPC
-  embedded          gives the provider to the built-in engine
+  embedded          gives the provider to the standalone engine
   platform_imports  makes the platform's packages importable in a user's program
 
 Function and Provider import only Pulumi's SDK, so a program can have its own `components` or `service`

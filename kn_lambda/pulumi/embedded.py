@@ -1,4 +1,4 @@
-"""Gives the provider to the built-in engine, which runs it in the same process as the program."""
+"""Gives the provider to the standalone engine, which runs it in the same process as the program."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ from kn_lambda.pulumi.platform_imports import make_importable
 def provider_factory() -> ProviderFactory:
     """Return the factory of the `kn-lambda` package. Raises Unsupported if the program hides its modules."""
     try:
-        make_importable("with the built-in engine, Function", "automation", "components", "service")
+        make_importable("with the standalone engine, Function", "automation", "components", "service")
     except ImportError as error:
         raise Unsupported(f"{error}, or use Pulumi's CLI") from error
     from kn_lambda.pulumi.provider import FunctionProvider

@@ -1,4 +1,4 @@
-"""The lifecycle of a Function. The built-in engine calls this class directly, and Pulumi's CLI over gRPC.
+"""The lifecycle of a Function. The standalone engine calls this class directly, and Pulumi's CLI over gRPC.
 
 The control plane remains the only owner of the function's Kubernetes objects. `diff` compares inputs, as
 other providers do, so a change by someone else is detected only by a refresh.

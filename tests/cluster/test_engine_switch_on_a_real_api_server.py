@@ -137,7 +137,7 @@ async def test_each_engine_continues_the_work_of_the_other(environment: Environm
         await deploy(automation, 3, canary=(10,))
     assert_deployed(environment.read_objects(), 3, traffic=[90, 10])
 
-    # Pulumi's provider must now change and remove fields that the built-in engine has written.
+    # Pulumi's provider must now change and remove fields that the embedded engine has written.
     async with environment.run(AUTOMATION_API) as automation:
         await automation.handle(FunctionPromote(meta=create_meta(), function=FUNCTION))
         await report_ready(automation, 3)

@@ -29,7 +29,7 @@ class Stack:
         (self.folder / "__main__.py").write_text(HEADER + textwrap.dedent(program))
 
     def run(self, *words, fails=False, command_line=None):
-        """Run a command and return its output. The built-in engine runs in this process, to save time."""
+        """Run a command and return its output. The standalone engine runs in this process, to save time."""
         if (command_line or self.command_line) == PULUMI:
             with self.start(*words) as process:
                 text, status = process.communicate()[0], process.returncode

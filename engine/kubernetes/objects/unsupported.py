@@ -23,7 +23,7 @@ def unsupported(feature: str, remedy: str = "") -> str:
     """Return the message for a feature that only Pulumi's own provider has."""
     alternative = f"{remedy}, or " if remedy else ""
     return (
-        f"{feature} is not supported by the embedded engine; {alternative}run the stack with Pulumi's own "
+        f"{feature} is not supported by the standalone engine; {alternative}run the stack with Pulumi's own "
         f"engine and "
         "provider"
     )

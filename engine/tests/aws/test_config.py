@@ -40,7 +40,7 @@ def test_configuring_provider_does_not_import_boto3() -> None:
         pytest.param({"regoin": "x"}, "did you mean region?", id="misspelt"),
         pytest.param({"zzz": "x"}, "supported settings:", id="unknown"),
         pytest.param(
-            {"httpProxy": "x"}, "aws:httpProxy is not supported by the embedded engine", id="unsupported"
+            {"httpProxy": "x"}, "aws:httpProxy is not supported by the standalone engine", id="unsupported"
         ),
         pytest.param({"insecure": "maybe"}, "it must be true or false", id="flag"),
         pytest.param({"maxRetries": "-1"}, "non-negative integer", id="number"),

@@ -162,7 +162,7 @@ def test_rejects_unsupported_type_without_requests(cloud: Cloud) -> None:
         Resource("aws:ec2/instance:Instance", "it", {})
 
     with pytest.raises(
-        UpdateFailed, match="aws:ec2/instance:Instance is not supported by the embedded engine"
+        UpdateFailed, match="aws:ec2/instance:Instance is not supported by the standalone engine"
     ):
         cloud.up(program)
 

@@ -40,7 +40,7 @@ def test_unsupported_features_block_deploy_but_are_preserved(
         lambda: engine.destroy(stack),
     ):
         with pytest.raises(
-            Unsupported, match=f"the state uses {feature}, which the embedded engine does not"
+            Unsupported, match=f"the state uses {feature}, which the standalone engine does not"
         ):
             attempt()
 

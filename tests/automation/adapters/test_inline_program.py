@@ -1,4 +1,4 @@
-"""Tests that the Automation API runs the Pulumi components, and that the built-in engine does not."""
+"""Tests that the Automation API runs the Pulumi components, and that the embedded engine does not."""
 
 import json
 import subprocess
