@@ -19,6 +19,7 @@ from components import stages
 
 FUNCTION: Final = "lambda-"
 """The prefix of function names."""
+_SHARED_SECRET: Final = "shared.secrets"  # noqa: S105 - the end of a name
 SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
 """Prefix of Secrets for functions. It keeps events from using the platform's own Secrets."""
 MAX_LABEL: Final = 63
@@ -251,7 +252,12 @@ def shared_secret(third_party_id: str) -> str:
 
     It cannot be a function's own Secret, whose name has no dot after the prefix.
     """
-    return f"{secret_prefix(third_party_id)}shared.secrets"
+    return secret_prefix(third_party_id) + _SHARED_SECRET
+
+
+def is_shared_secret(name: str) -> bool:
+    """Return whether a Secret that a function references is the one that its tenant's functions share."""
+    return name.endswith(f"-{_SHARED_SECRET}")
 
 
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:

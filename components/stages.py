@@ -51,6 +51,23 @@ def stage_of(tenant_id: str) -> str:
     return split_tenant(tenant_id)[1]
 
 
+def split_name(full_name: str) -> tuple[str, str]:
+    """Return a full name such as `acme..pr-7/api` as `acme/api` and its stage."""
+    tenant_id, slash, function = full_name.partition("/")
+    tenant, stage = split_tenant(tenant_id)
+    return tenant + slash + function, stage
+
+
+def append_stage(text: str, stage: str) -> str:
+    """Return a text with a note on its stage, unless that is production."""
+    return f"{text} (stage {stage})" if stage else text
+
+
+def format_name(full_name: str) -> str:
+    """Return a function's full name or a tenant ID for people, such as `acme/api (stage pr-7)`."""
+    return append_stage(*split_name(full_name))
+
+
 def includes(scope: str, tenant_id: str) -> bool:
     """Return whether the scope of a credential or of a list includes a tenant ID, or a narrower scope.
 

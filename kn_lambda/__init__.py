@@ -28,6 +28,7 @@
   function_schema   derives its JSON Schema
   function_checks   translates its names, explains its errors, and warns about misnamed files
   function_names    validates function names and derives them from folders
+  function_labels   shows function names with their stage
   function_folders  detects folders that contain several functions
   uploads           uploads a folder's code
   project_files     lists and packs a folder's files

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import label_functions
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize
 from kn_lambda.run_formatting import ACTIVE_STATES, RUN_CHARACTERS
@@ -26,7 +27,9 @@ _MIN_PLAN_PREFIX: Final = 6
 def print_dry_run(output: Output, message: str, name: str = "", **details: object) -> None:
     """Print what a command would do. `name` is the result for `-o name`."""
     output.result(
-        {"status": "planned", "message": message, **details}, sanitize(message), filter(None, [name])
+        {"status": "planned", "message": message, **details},
+        label_functions(sanitize(message)),
+        filter(None, [name]),
     )
     output.info(UNCHANGED_NOTE)
 

@@ -70,6 +70,11 @@ def _parse_template(name: str) -> str:
     return resolve_template_name(name)
 
 
+def _parse_state(name: str) -> str:
+    """Return the API's name of a run's state, so that argparse also accepts the name that tables show."""
+    return "sent-again" if name == "retrying" else name
+
+
 _NAME_FORMAT = "as NAME or TENANT/NAME"
 _THIS_FUNCTION = "the function in the current folder"
 _FUNCTION = _positional("name", f"the function, {_NAME_FORMAT} (default: {_THIS_FUNCTION})", default=None)
@@ -356,7 +361,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "list the runs of all functions, even in a function's folder",
             dest="everywhere",
         ),
-        _flag("--state", f"list only runs in this state: {', '.join(_STATES)}", "STATE", choices=_STATES),
+        _flag(
+            "--state",
+            f"list only runs in this state: {', '.join(_STATES)}; retrying is an alias of sent-again",
+            "STATE",
+            type=_parse_state,
+            choices=_STATES,
+        ),
         _CORRELATION,
         _number("--limit", "maximum number of runs to list (default: 20)", default=20),
     ),

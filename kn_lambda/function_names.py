@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import remember_tenant
 from kn_lambda.function_yaml import MANIFESTS, read_manifest
 
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ def qualify_tenant(tenant: str, settings: "Settings") -> str:
             f"allowed: {naming.MAX_LABEL}; choose a shorter stage name",
             Exit.USAGE_ERROR,
         )
+    remember_tenant(tenant_id)
     return tenant_id
 
 
@@ -97,6 +99,7 @@ def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
 
 def name_of(record: Mapping[str, Any]) -> str:
     """Return the name of the function that a build, a run or a similar record belongs to."""
+    remember_tenant(record["third_party_id"])
     return f"{record['third_party_id']}/{record['parser_id']}"
 
 

@@ -81,6 +81,11 @@ def make_copyable(text: str) -> str:
     return _HINT.sub(_rewrite, text)
 
 
+def find_commands(text: str) -> Iterator[range]:
+    """Yield the positions of each command in a string."""
+    return (range(*hint.span()) for hint in _HINT.finditer(text))
+
+
 def _rewrite(hint: re.Match[str]) -> str:
     typed_command, arguments = hint.groups()
     group, space, subcommand = typed_command.partition(" ")

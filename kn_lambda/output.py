@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, TextIO
 
 from kn_lambda.errors import CommandError
+from kn_lambda.function_labels import label_functions
 from kn_lambda.hints import make_copyable
 from kn_lambda.redaction import redact
 
@@ -75,7 +76,7 @@ class Output:
     def info(self, text: str) -> None:
         """Print a message for the user."""
         if not self.quiet:
-            self.err.write(redact(make_copyable(text)) + "\n")
+            self.err.write(redact(make_copyable(label_functions(text))) + "\n")
             self.err.flush()
 
     def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from kn_lambda.client import Service, build_event
 from kn_lambda.errors import Exit
+from kn_lambda.function_labels import label_functions
 from kn_lambda.local_platforms import LOCAL, REVIEWER
 from kn_lambda.output import Output, sanitize
 
@@ -61,7 +62,7 @@ def print_reply(
             f"  next, as a different user: kn-lambda approve {reply['plan_id']}{other_user_flag(service)}"
         )
         return Exit.WAITS
-    output.result(reply, sanitize(reply["message"]), names)
+    output.result(reply, label_functions(sanitize(reply["message"])), names)
     return Exit.DONE
 
 
@@ -80,7 +81,7 @@ def show_plan(plan: Mapping[str, Any], output: Output) -> None:
 def _format_plan(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
     summary = plan.get("summary")
     if summary is None:  # Older control planes send no summary.
-        yield sanitize(plan["message"])
+        yield label_functions(sanitize(plan["message"]))
         return
     if not summary:
         yield f"nothing would change: {sanitize((plan.get('reply') or plan)['message'])}"
@@ -90,7 +91,7 @@ def _format_plan(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
     previous_label = ""
     for label, line in zip(labels, summary, strict=True):
         title, previous_label = label if label != previous_label else "", label
-        text = sanitize(line["text"])
+        text = label_functions(sanitize(line["text"]))
         # Lines in files and pipes are not wrapped, so that they can be searched.
         parts = textwrap.wrap(text, width, break_on_hyphens=False) if output.out.isatty() else [text]
         for part in parts:

@@ -7,6 +7,7 @@ from argparse import Namespace
 from typing import Final
 
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import label_functions
 from kn_lambda.output import Output
 
 _CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b-\x1f]")
@@ -63,7 +64,7 @@ def confirm(question: str, args: Namespace, output: Output) -> None:
         raise CommandError(
             f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.USAGE_ERROR
         )
-    output.err.write(f"{question}? [y/N] ")
+    output.err.write(f"{label_functions(question)}? [y/N] ")
     output.err.flush()
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise CommandError("nothing was changed", Exit.USAGE_ERROR)

@@ -8,6 +8,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.functions import texts
+from components import stages
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
 
@@ -142,14 +143,14 @@ def _format_trace(trace: Json) -> Iterator[str]:
     rows = [
         (
             branch
-            + name_of(run)
+            + stages.format_name(name_of(run))
             + (" (parent uncertain)" if run["parent_is_ambiguous"] else "")
             + (" (this run)" if run["selected"] else ""),
             run["id"][:RUN_CHARACTERS],
             f"+{texts.format_duration(run['offset_ms'] / 1000)}",
             format_duration(run),
             run["attempts"],
-            run["state"],
+            texts.display_term(run["state"]),
             "  ".join(
                 filter(None, (texts.trigger_of(run), run["state"] == "failed" and status_message(run)))
             ),
@@ -202,7 +203,7 @@ def _summarize_run(run: Json, output: Output) -> str:
     """Describe a run's outcome in one sentence."""
     revision = f", revision {run['revision']}" if run["revision"] else ""
     attempts = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
-    subject = f"{name_of(run)}{revision}"
+    subject = f"{stages.format_name(name_of(run))}{revision}"
     if run["kind"] == "job":
         cost = f", cost ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
         started = f"started {attempts}" if run["attempts"] else "not started yet"

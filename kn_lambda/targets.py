@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from components import stages
 from kn_lambda.errors import CommandError
+from kn_lambda.function_labels import remember_tenant
 from kn_lambda.function_names import require_tenant
 from kn_lambda.output import Output, sanitize
 from kn_lambda.prompts import can_prompt, confirm
@@ -55,6 +56,7 @@ def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) 
     """
     output = _create_output(args)
     for tenant_id in dict.fromkeys(name.partition("/")[0] for name in names):
+        remember_tenant(tenant_id)
         output.info(sanitize(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}"))
         doubts = list(_find_contradictions(service.settings, tenant_id))
         if args.command in _CREATING_COMMANDS:

@@ -8,6 +8,7 @@ from automation.events.configuration import Configuration, Schedule
 from automation.events.configuration_summary import (
     describe_authentication,
     describe_history_settings,
+    describe_secret,
     describe_subscription,
 )
 from automation.events.job_limits import JobLimits
@@ -32,9 +33,9 @@ _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
 """Each field's label for users, and its default value."""
 
 
-def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
+def changed_variables(old: Configuration, new: Configuration, own_secret: str) -> Iterator[str]:
     """Describe the changes to environment variables."""
-    before, after = _variable_descriptions(old), _variable_descriptions(new)
+    before, after = _variable_descriptions(old, own_secret), _variable_descriptions(new, own_secret)
     for name in sorted({*before, *after}):
         if name not in after:
             yield f"{name} is removed"
@@ -44,11 +45,12 @@ def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
             yield f"{name} changes from {before[name]} to {after[name]}"
 
 
-def _variable_descriptions(configuration: Configuration) -> dict[str, str]:
+def _variable_descriptions(configuration: Configuration, own_secret: str) -> dict[str, str]:
     """Describe each variable's value or Secret reference."""
     literals = {name: _truncate(value) or "empty" for name, value in configuration.env}
     return literals | {
-        secret.name: f"key {secret.key} of Secret {secret.secret}" for secret in configuration.secrets
+        secret.name: describe_secret(secret.secret, secret.key, own_secret)
+        for secret in configuration.secrets
     }
 
 

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from components import naming
 from components.manifests.function import OWN_SERVER, WEB
 from components.manifests.invocation_history import HistorySettings
 
@@ -28,7 +29,14 @@ def describe_handler(revision: Mapping[str, Any]) -> str:
     return "a handler: JSON sent to POST / is an event; GET, forms and other paths are HTTP requests"
 
 
-def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def describe_secret(secret: str, key: str, own_secret: str) -> str:
+    """Describe a key of a Secret. The Secret is named only if `secret set` does not manage it."""
+    if naming.is_shared_secret(secret):
+        return f"the shared secret {key}"
+    return f"the secret {key}" if secret == own_secret else f"key {key} of Secret {secret}"
+
+
+def describe_settings(configuration: Mapping[str, Any], own_secret: str = "") -> Iterator[tuple[str, str]]:
     """Yield a label and a value for each explicit setting. Others use the environment's default."""
     min_scale, max_scale = configuration.get("min_scale"), configuration.get("max_scale")
     if min_scale is not None or max_scale is not None:
@@ -60,7 +68,7 @@ def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, s
         if name != "HANDLER_EVENT":
             yield name, str(text)
     for entry in configuration.get("secrets", ()):
-        yield entry["name"], f"from key {entry['key']} of Secret {entry['secret']}"
+        yield entry["name"], f"from {describe_secret(entry['secret'], entry['key'], own_secret)}"
     if rollout := configuration.get("rollout"):
         steps = ", ".join(f"{step}%" for step in (*rollout["steps"], 100))
         pause = (

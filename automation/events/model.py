@@ -99,6 +99,11 @@ class FunctionId:
     def __str__(self) -> str:
         return f"{self.third_party_id}/{self.parser_id}"
 
+    @property
+    def label(self) -> str:
+        """The name for messages, such as `acme/api (stage pr-7)`."""
+        return stages.format_name(str(self))
+
     @staticmethod
     def from_labels(manifest: Mapping[str, Any]) -> "FunctionId":
         """Return the function of a Kubernetes object. A Knative Service and its pods also tell its name."""

@@ -4,6 +4,7 @@ A plan consists of the steps that the engine previews for the state after the ev
 """
 
 import datetime
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -25,6 +26,8 @@ from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 _ROLES: Final = frozenset({"Role", "ClusterRole"})
 _BINDINGS: Final = frozenset({"RoleBinding", "ClusterRoleBinding"})
 _IAM_ROLE: Final = "eks.amazonaws.com/role-arn"
+SECRET_PERMISSION: Final = re.compile(r"read Secret (?P<secret>\S+) \(entry (?P<key>\S+)\)")
+"""Matches the permissions that `_secret_permissions` yields."""
 
 
 @dataclass(frozen=True)

@@ -10,16 +10,26 @@ from typing import Final
 
 from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
-from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
+from automation.events.configuration_summary import describe_secret
+from automation.functions.plan_model import (
+    CHANGED,
+    SECRET_PERMISSION,
+    CodeChange,
+    FileChange,
+    Permission,
+    Plan,
+    job_demand,
+)
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
 from automation.functions.texts import abbreviate
+from components import naming
 from components.manifests.function import FunctionArgs
+from components.manifests.public_address import ANONYMOUS_ACCESS
 
 _MINUS: Final = "\N{MINUS SIGN}"
 """Maximum number of files, values or objects that one line names."""
 
 _CHANGE_DESCRIBERS: Final = {
-    "variables": configuration_diff.changed_variables,
     "settings": configuration_diff.changed_settings,
     "schedules": configuration_diff.changed_schedules,
     "events": configuration_diff.changed_events,
@@ -55,6 +65,7 @@ def summarize_plan(
     starts.
     """
     old, new = before.deployment, after_build.deployment
+    own_secret = naming.function_secret(before.function.third_party_id, before.function.parser_id)
     lines = [*_traffic_lines(before, after_build), *_replacement_lines(before, decided, plan)]
     if new:
         # A new function's defaults are not reported as changes.
@@ -74,6 +85,10 @@ def summarize_plan(
             lines.append(
                 SummaryLine(about="build", text="not needed: an earlier image is reused with the new code")
             )
+        lines += [
+            SummaryLine(about="variables", text=text)
+            for text in configuration_diff.changed_variables(baseline, new.configuration, own_secret)
+        ]
         for topic, describe_changes in _CHANGE_DESCRIBERS.items():
             lines += [
                 SummaryLine(about=topic, text=text) for text in describe_changes(baseline, new.configuration)
@@ -83,7 +98,7 @@ def summarize_plan(
             for text in configuration_diff.changed_jobs(before.jobs, after_build.jobs)
         ]
     lines += [
-        *_permission_lines(plan),
+        *_permission_lines(plan, own_secret),
         *_cost_lines(plan, new.configuration if new else None),
         *_durable_run_lines(after_build, plan),
     ]
@@ -278,13 +293,22 @@ def _describe_file(file_change: FileChange) -> str:
     return file_change.path + (f" ({', '.join(notes)})" if notes else "")
 
 
-def _permission_lines(plan: Plan) -> Iterator[SummaryLine]:
+def _permission_lines(plan: Plan, own_secret: str) -> Iterator[SummaryLine]:
     for permissions, verb in zip(plan.rights, ("gains", "loses"), strict=True):
         for permission in permissions:
-            text = (
-                f"{verb} permission to {permission.what}" if permission.configured else f"{verb} {permission}"
-            )
+            text = _describe_permission(permission, verb, own_secret)
             yield SummaryLine(about="rights", text=text, attention=verb == "gains")
+
+
+def _describe_permission(permission: Permission, verb: str, own_secret: str) -> str:
+    """Describe a permission that a plan `gains` or `loses`. Its own text is fixed, as plan IDs hash it."""
+    if not permission.configured:
+        return f"{verb} {permission}"
+    if permission.what == ANONYMOUS_ACCESS:
+        return f"{'accepts' if verb == 'gains' else 'no longer accepts'} unauthenticated requests"
+    if match := SECRET_PERMISSION.fullmatch(permission.what):
+        return f"{verb} permission to read {describe_secret(match['secret'], match['key'], own_secret)}"
+    return f"{verb} permission to {permission.what}"
 
 
 def _cost_lines(plan: Plan, configuration: Configuration | None) -> Iterator[SummaryLine]:

@@ -89,17 +89,17 @@ def _skip(state: FunctionState, meta: EventMeta, message: str) -> Decision:
 
 def _deployment_reply(state: FunctionState, status: str, summary: str, **extra_fields: object) -> Reply:
     """Reply with the newest deployment. `summary` follows the function's name."""
-    deployment, name = state.deployment, state.function.name
+    deployment = state.deployment
     assert deployment is not None
     fields = {
-        "service_name": name,
+        "service_name": state.function.name,
         "image_uri": deployment.image,
         "content_hash": deployment.content_hash,
         "build_id": deployment.build_id,
         "revision": deployment.number,
     }
     present = {key: value for key, value in fields.items() if value}
-    return Reply(status=status, message=f"{name} {summary}", fields=present | extra_fields)
+    return Reply(status=status, message=f"{state.function.label} {summary}", fields=present | extra_fields)
 
 
 def _build_end_reply(
@@ -211,11 +211,11 @@ def _build_in_progress_reply(function: FunctionId, build: Build, status: str, me
 
 def already_runs(state: FunctionState) -> Reply:
     """Reply that the requested content is already deployed, whether healthy or not."""
-    remedy = "set `force` (--force) to rebuild"
+    remedy = "use --force to rebuild"
     if failure := state.rollout.failure if state.rollout else "":
         summary = "is already deployed with this content, but is not healthy"
         reply = _deployment_reply(state, "skipped", f"{summary}: {failure}; fix the cause, or {remedy}")
-        return replace(reply, public=f"{state.function.name} {summary}; fix the cause, or {remedy}")
+        return replace(reply, public=f"{state.function.label} {summary}; fix the cause, or {remedy}")
     return _deployment_reply(state, "skipped", f"is already up to date; {remedy}")
 
 
@@ -226,10 +226,11 @@ def service_created(state: FunctionState) -> Reply:
 
 def awaiting_replay_test(function: FunctionId, trial: Trial) -> Reply:
     """Reply that the rollout waits for a replay test."""
-    name = function.name
-    fields: dict[str, object] = {"service_name": name, "trial_id": trial.id}
+    fields: dict[str, object] = {"service_name": function.name, "trial_id": trial.id}
     return Reply(
-        status=HELD, message=f"{name} will be rolled out after it passes its replay test", fields=fields
+        status=HELD,
+        message=f"{function.label} will be rolled out after it passes its replay test",
+        fields=fields,
     )
 
 

@@ -15,6 +15,12 @@ SHORT_RUN_ID_LENGTH: Final = 8
 """Length of the run ID prefix that is printed. It is enough to identify the run."""
 VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
+_DISPLAY_TERMS: Final = {
+    "call": "invocation",
+    "sent-again": "retrying",
+    "unjudged": "inconclusive",
+    "mended": "fixed",
+}
 
 
 _AUTOMATIC_ROLLBACK_PREFIX: Final = "rollout-of-"
@@ -55,6 +61,11 @@ def secret_command(action: str, tenant_id: str, function: str, key: str) -> str:
     tenant, stage = stages.split_tenant(tenant_id)
     words = [f"{tenant}/{function}", key] if function else ["--shared", key, "--tenant", tenant]
     return " ".join(["secret", action, *words, *(("--stage", stage) if stage else ())])
+
+
+def display_term(value: str) -> str:
+    """Return the word that tables show for a kind, a state or a result in the API."""
+    return _DISPLAY_TERMS.get(value, value)
 
 
 def modernize_command(command: str) -> str:

@@ -17,6 +17,8 @@ API_VERSION: Final = "serving.knative.dev/v1beta1"
 KIND: Final = "DomainMapping"
 ORIGINAL_HOST: Final = "K-Original-Host"
 """Header in which the mapping's ingress passes the public host to the function."""
+ANONYMOUS_ACCESS: Final = "answer anybody there, without a token or a signature"
+"""The permission of a public function without authentication. Plan IDs depend on this text."""
 _URL: Final = "build.notifi.network/public-url"
 _CALLERS: Final = "build.notifi.network/public-callers"
 _ANYBODY: Final = "anybody"
@@ -48,7 +50,7 @@ def permissions(service_annotations: Mapping[str, str]) -> Iterator[str]:
     if _URL in service_annotations:
         yield f"be reached from the internet, at {service_annotations[_URL]}"
     if service_annotations.get(_CALLERS) == _ANYBODY:
-        yield "answer anybody there, without a token or a signature"
+        yield ANONYMOUS_ACCESS
 
 
 def domain_mapping(address: PublicAddress, service: Manifest, labels: dict[str, str]) -> Manifest:

@@ -8,6 +8,7 @@ from components import stages
 from kn_lambda import dry_runs
 from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import add_stage_column, label_functions
 from kn_lambda.function_names import folder_of, listed_stage, name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table
 
@@ -34,7 +35,7 @@ def list_builds(args: Namespace, output: Output) -> None:
         )
         for build in builds
     ]
-    text = table(("BUILD", "FUNCTION", "STATUS", "DURATION", "REQUESTED", "MESSAGE"), rows)
+    text = table(*add_stage_column(("BUILD", "FUNCTION", "STATUS", "DURATION", "REQUESTED", "MESSAGE"), rows))
     output.result(builds, text, [build["build_id"] for build in builds])
     if page.get("complete") is False:
         output.info("the search stopped after about 10,000 builds; older builds are not listed")
@@ -102,7 +103,7 @@ def _post_action(args: Namespace, output: Output, action: str) -> None:
             preview(service, build, output)
             return
         response = service.post(build_path("builds", build, action))
-    output.result(response, sanitize(response["message"]), [response.get("build_id", build)])
+    output.result(response, label_functions(sanitize(response["message"])), [response.get("build_id", build)])
 
 
 def _resolve_build_id(service: Service, text: str) -> str:

@@ -11,6 +11,7 @@ from kn_lambda.dry_runs import UNCHANGED_NOTE, print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import build_payload, read_data
 from kn_lambda.flags import parse_duration
+from kn_lambda.function_labels import label_functions
 from kn_lambda.function_names import folder_of, ids_of, require_tenant
 from kn_lambda.output import Output, sanitize, sanitize_lines
 from kn_lambda.plans import show_plan
@@ -49,7 +50,7 @@ def invoke(args: Namespace, output: Output) -> int:
         print_dry_run(output, reply["message"], name)
         return Exit.DONE
     if response.status == 202:
-        output.result(reply, sanitize(reply["message"]), [name])
+        output.result(reply, label_functions(sanitize(reply["message"])), [name])
         if correlation := response.headers.get("x-correlation-id"):
             output.info(f"  next: kn-lambda logs --correlation {sanitize(correlation)}")
         return Exit.DONE
@@ -101,7 +102,7 @@ def _start_job(args: Namespace, data: Any, output: Output) -> int:
     if "run_id" not in reply:
         raise CommandError(reply["message"], Exit.FAILED, f"deploy {folder_of(name)}")
     run = reply["run_id"][:RUN_CHARACTERS]
-    output.result(reply, sanitize(reply["message"]), [reply["run_id"]])
+    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
     output.info(f"  next: kn-lambda runs logs {run} --follow")
     return Exit.DONE
 
@@ -151,7 +152,7 @@ def send(args: Namespace, output: Output) -> int:
     # A function's response event is passed through unchanged. A prebuilt image can return any content.
     is_from_function = "functionName" in reply or ("ce-type" in response.headers and "message" not in reply)
     text = json.dumps(reply) if is_from_function else reply["message"]
-    output.result(reply, sanitize(text), [cloud_event["id"]])
+    output.result(reply, label_functions(sanitize(text)), [cloud_event["id"]])
     if response.status >= 400:
         return Exit.FAILED
     if reply.get("status") == "acknowledged":
@@ -185,7 +186,7 @@ def _print_planned_event(reply: Mapping[str, Any], event_id: str, output: Output
     if reply.get("plan_id"):
         show_plan(reply, output)
     else:
-        output.result(reply, sanitize(reply["message"]), [event_id])
+        output.result(reply, label_functions(sanitize(reply["message"])), [event_id])
     if gates := reply.get("gates"):
         output.info(f"this change requires approval ({', '.join(gates)})")
     output.info(UNCHANGED_NOTE)

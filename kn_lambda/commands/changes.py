@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any, Final
 
-from automation.functions.texts import next_traffic_percent
+from automation.functions.texts import display_term, next_traffic_percent
 from kn_lambda import conditions, dry_runs, rollout
 from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import add_stage_column, label_functions
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, table
 from kn_lambda.plans import other_user_flag, print_reply, send_change
@@ -48,7 +49,7 @@ def approve(args: Namespace, output: Output) -> int:
         )
         for plan in plans
     ]
-    text = table(("PLAN", "FUNCTION", "GATES", "BY", "REQUESTED", "CHANGES"), rows)
+    text = table(*add_stage_column(("PLAN", "FUNCTION", "GATES", "BY", "REQUESTED", "CHANGES"), rows))
     output.result(plans, text, [plan["plan_id"] for plan in plans])
     if not rows:
         output.info("no plans are pending approval")
@@ -62,7 +63,7 @@ def reject(args: Namespace, output: Output) -> None:
             dry_runs.preview_plan_decision(service, args.pending_plan, output, approves=False)
             return
         response = service.post(build_path("plans", args.pending_plan, "reject"), {"reason": args.reason})
-    output.result(response, sanitize(response["message"]), [args.pending_plan])
+    output.result(response, label_functions(sanitize(response["message"])), [args.pending_plan])
 
 
 def show_replay_test(args: Namespace, output: Output) -> None:
@@ -73,7 +74,12 @@ def show_replay_test(args: Namespace, output: Output) -> None:
         status = conditions.status_of(service.get(function_path(name)))
     differing = [entry for entry in replay_test["calls"] if entry["kind"] != "same"]
     rows = [
-        (entry["id"][:RUN_CHARACTERS], invocation_label(entry), entry["kind"], describe_difference(entry))
+        (
+            entry["id"][:RUN_CHARACTERS],
+            invocation_label(entry),
+            display_term(entry["kind"]),
+            describe_difference(entry),
+        )
         for entry in differing
     ]
     verdict = replay_test["verdict"]["text"] if replay_test["verdict"] else "no verdict"

@@ -16,6 +16,7 @@ from kn_lambda import rollout
 from kn_lambda.client import Service, connect_service
 from kn_lambda.commands.deploy import build_event_data, deploy, print_ready
 from kn_lambda.errors import CommandError, Exit, UnreachableError
+from kn_lambda.function_labels import add_stage_column
 from kn_lambda.function_names import find_function_folders
 from kn_lambda.output import Output, sanitize, summarize_names, table
 from kn_lambda.targets import announce_targets
@@ -189,4 +190,8 @@ def _report(deployments: list[_Deployment], output: Output) -> None:
         }
         for deployment in deployments
     ]
-    output.result(data, table(("NAME", "RESULT", "URL"), rows), [deployment.name for deployment in changed])
+    output.result(
+        data,
+        table(*add_stage_column(("NAME", "RESULT", "URL"), rows, "NAME")),
+        [deployment.name for deployment in changed],
+    )

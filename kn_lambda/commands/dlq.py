@@ -8,9 +8,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import pluralize
+from components import stages
 from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.conditions import Json
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import add_stage_column
 from kn_lambda.function_names import require_tenant
 from kn_lambda.output import Output, format_pairs, sanitize, table
 from kn_lambda.prompts import can_prompt, confirm
@@ -61,7 +63,9 @@ def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output:
         )
         for letter, run in zip(letters, runs, strict=True)
     ]
-    text = table(("ID", "FUNCTION", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE"), rows)
+    text = table(
+        *add_stage_column(("ID", "FUNCTION", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE"), rows)
+    )
     output.result(list(map(_for_json_output, letters)), text, [letter["id"] for letter in letters])
     return [run["id"][:RUN_CHARACTERS] for run in runs if run]
 
@@ -83,7 +87,7 @@ def show(args: Namespace, output: Output) -> None:
         has_run = run and service.find(build_path("runs", run))
     data, poison = views.data_of(letter), " --poison" if args.poison else ""
     details = {
-        "function": views.function_of(letter),
+        "function": stages.format_name(views.function_of(letter)),
         "event": ", ".join(dict.fromkeys((views.kind_of(letter), views.title_of(letter)))),
         "dead-lettered": output.format_time(letter["kept_at"]),
         "replays": letter["replays"] or None,

@@ -10,6 +10,7 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import Final
 
+from components import stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, settings_from_args
 from kn_lambda.commands.token import describe_creator_problem
@@ -172,7 +173,7 @@ def _check_unknown_functions(service: Service, namespace: str) -> Iterator[Check
         yield (
             "function",
             False,
-            f"{name_of(function)} is running but is missing from the state",
+            f"{stages.format_name(name_of(function))} is running but is missing from the state",
             "restore the state bucket; if there is no backup, delete the function's objects and deploy "
             f"it again: kubectl -n {namespace} delete {_FUNCTION_KINDS} -l {labels}",
         )
@@ -183,7 +184,12 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
     for function in all_functions(service):
         for condition in conditions.needing_attention(function.get("status", {}).get("conditions", ())):
             ok = False if condition["reason"] in _NEED_REBUILD else None
-            yield "function", ok, f"{name_of(function)}: {condition['line']}", _remedy(condition)
+            yield (
+                "function",
+                ok,
+                f"{stages.format_name(name_of(function))}: {condition['line']}",
+                _remedy(condition),
+            )
     status = conditions.environment_status(service)
     for lagging in status.get("lagging_functions") or ():
         if lagging["error"]:

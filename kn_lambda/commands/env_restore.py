@@ -13,6 +13,7 @@ from kn_lambda.client import Service, connect_service, settings_from_args
 from kn_lambda.commands import env
 from kn_lambda.commands.missing_secrets import find_missing
 from kn_lambda.errors import CommandError, Exit, UnreachableError
+from kn_lambda.function_labels import add_stage_column
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, table
 from kn_lambda.restoration import Plan
@@ -136,7 +137,11 @@ def _restore_functions(args: Namespace, output: Output) -> int:
         unrestored = [plan for plan in plans if plan["action"] == "impossible"]
         unrestored += _run_plans(service, plans, output)
     rows = [(name_of(plan), plan["why"]) for plan in unrestored]
-    output.result(unrestored, table(("NOT RESTORED", "REASON"), rows), [name_of(plan) for plan in unrestored])
+    output.result(
+        unrestored,
+        table(*add_stage_column(("NOT RESTORED", "REASON"), rows, "NOT RESTORED")),
+        [name_of(plan) for plan in unrestored],
+    )
     if not unrestored:
         output.info(f"all functions are running ({time.monotonic() - started_at:.1f} s)")
     return Exit.FAILED if unrestored else Exit.DONE

@@ -7,11 +7,12 @@ from typing import Any, Final
 
 from automation.functions import texts
 from automation.functions.backlog import Backlog
-from components import stages
+from components import naming, stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.dlq import scope_conditions
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_labels import add_stage_column
 from kn_lambda.function_names import name_of, qualify_tenant
 from kn_lambda.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
 
@@ -67,7 +68,11 @@ def list_functions(args: Namespace, output: Output) -> None:
         )
         for entry in functions
     ]
-    text = table(("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "MESSAGE"), rows)
+    text = table(
+        *add_stage_column(
+            ("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "MESSAGE"), rows, "NAME"
+        )
+    )
     output.result(functions, text, [name_of(entry) for entry in functions])
     for entry in environment_conditions:
         output.info(
@@ -133,10 +138,13 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
 
     newest, ended = next(iter(function["revisions"]), None), function.get("ended")
     author, action = texts.describe_revision_change(function["revisions"], 0) if newest else ("", "")
+    short_name, stage = stages.split_name(name)
+    own_secret = naming.function_secret(*name.split("/"))
     origin = f"user {author} {action}" if author else action
     return format_pairs(
         {
-            "function": name,
+            "function": short_name,
+            "stage": stage,
             "phase": function["phase"] + (", but failing" if status["state"] != function["phase"] else ""),
             "conditions": "\n".join(
                 _format_condition(condition, output) for condition in status["conditions"]
@@ -155,7 +163,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
             "events": "; ".join(map(describe_subscription, function["configuration"].get("on", ()))),
             "backlog": status.get("backlog") and str(Backlog.from_json(status["backlog"])),
             "settings": "\n".join(
-                f"{label}: {text}" for label, text in describe_settings(function["configuration"])
+                f"{label}: {text}" for label, text in describe_settings(function["configuration"], own_secret)
             ),
             "build": _format_build(function),
             "changed": output.format_time(function["desired_at"]),
@@ -228,10 +236,9 @@ def events(args: Namespace, output: Output) -> None:
                 if (entry["source"], entry["id"]) not in seen:
                     seen.add((entry["source"], entry["id"]))
                     reason = f"  ({sanitize(entry['reason'])})" if entry["reason"] else ""
+                    status = texts.display_term(entry["status"])
                     label = f"{texts.short_event_type(entry['type'])}  {sanitize(entry['id'])}"
-                    text = (
-                        f"{output.format_time(entry['handled_at']):<20}  {entry['status']:<16}{label}{reason}"
-                    )
+                    text = f"{output.format_time(entry['handled_at']):<20}  {status:<16}{label}{reason}"
                     output.line(entry, text)
             if not args.follow:
                 return

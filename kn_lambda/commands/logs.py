@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from automation.logs.lines import parse_message
+from components import stages
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
@@ -48,7 +49,7 @@ def _print_correlated(service: Service, args: Namespace, since: int | None, outp
     function_filter = service.qualify_name(args.name) if args.name else None
     result = service.get("/logs", correlation_id=args.correlation, since=since)
     lines = [
-        (name_of(line), line)
+        (stages.format_name(name_of(line)), line)
         for line in (result["lines"] if function_filter else service.restrict_to_stage(result["lines"]))
         if _contains(line, args.grep) and function_filter in (None, name_of(line))
     ]

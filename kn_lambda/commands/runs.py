@@ -7,11 +7,13 @@ from itertools import chain, islice
 from shlex import quote
 from typing import Any, Final
 
+from automation.functions import texts
 from automation.logs.lines import parse_message
 from kn_lambda import dry_runs
 from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import read_data
+from kn_lambda.function_labels import add_stage_column, label_functions
 from kn_lambda.function_names import current_function_name, ids_of, name_of
 from kn_lambda.output import Output, sanitize, table
 from kn_lambda.prompts import confirm
@@ -61,7 +63,7 @@ def list_runs(args: Namespace, output: Output) -> None:
     if matching:
         output.info(f"  next: kn-lambda runs show {matching[0]['id'][:RUN_CHARACTERS]}")
     elif args.state:
-        output.info(f"no runs found in state {args.state}")
+        output.info(f"no runs found in state {texts.display_term(args.state)}")
     elif args.grep:
         output.info("no recorded invocation contains this text")
         output.info(
@@ -90,13 +92,13 @@ def _print_invocations(runs: Sequence[Mapping[str, Any]], output: Output) -> Non
             run["revision"],
             output.age(run["ended_at"]),
             format_duration(run),
-            run["state"],
+            texts.display_term(run["state"]),
             summarize_invocation(run),
         )
         for run in runs
     ]
     titles = ("RUN", "FUNCTION", "REVISION", "UPDATED", "DURATION", "STATE", "EVENT")
-    output.result(runs, table(titles, rows), [run["id"] for run in runs])
+    output.result(runs, table(*add_stage_column(titles, rows)), [run["id"] for run in runs])
 
 
 def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
@@ -104,18 +106,18 @@ def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
         (
             run["id"][:RUN_CHARACTERS],
             name_of(run),
-            run["kind"],
+            texts.display_term(run["kind"]),
             run["revision"],
             output.age(run["ended_at"]),
             run["attempts"],
-            run["state"],
+            texts.display_term(run["state"]),
             error_location(run),
             status_message(run) + format_similar_failures(run),
         )
         for run in runs
     ]
     titles = ("RUN", "FUNCTION", "KIND", "REVISION", "UPDATED", "ATTEMPTS", "STATE", "LOCATION", "MESSAGE")
-    output.result(runs, table(titles, rows), [run["id"] for run in runs])
+    output.result(runs, table(*add_stage_column(titles, rows)), [run["id"] for run in runs])
 
 
 def show(args: Namespace, output: Output) -> None:
@@ -183,7 +185,7 @@ def cancel(args: Namespace, output: Output) -> None:
             dry_runs.preview_run_cancel(service, args.run, output)
             return
         reply = service.post(build_path("runs", args.run, "cancel"))
-    output.result(reply, sanitize(reply["message"]), [reply["run_id"]])
+    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
 
 
 def retry(args: Namespace, output: Output) -> int:
@@ -203,7 +205,7 @@ def retry(args: Namespace, output: Output) -> int:
             return Exit.DONE
         reply = _retry_run(service, args.run, args.step)
     run = reply["run_id"]
-    output.result(reply, sanitize(reply["message"]), [run])
+    output.result(reply, label_functions(sanitize(reply["message"])), [run])
     if reply["status"] == "failed":
         raise CommandError(
             f"the retry failed: {_format_error(reply)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
@@ -286,7 +288,7 @@ def callback(args: Namespace, output: Output) -> None:
             dry_runs.preview_callback(service, args.run, step, output, fails=bool(args.fail))
             return
         reply = service.post(build_path("runs", args.run, "answer"), {"step": step, **body})
-    output.result(reply, sanitize(reply["message"]), [reply["run_id"]])
+    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
     output.info(f"  next: kn-lambda runs show {args.run}")
 
 

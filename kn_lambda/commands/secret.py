@@ -124,7 +124,8 @@ def _store(
 
 
 def _describe_owner(owner: SecretOwner) -> str:
-    return f"the secrets of {owner.full_name}" if owner.function else f"the shared secrets of {owner.tenant}"
+    name = stages.format_name(owner.full_name or owner.tenant)
+    return f"the secrets of {name}" if owner.function else f"the shared secrets of {name}"
 
 
 def _find_owner(args: Namespace, service: Service) -> SecretOwner:
@@ -294,7 +295,7 @@ def remove(args: Namespace, output: Output) -> None:
         secret = open_secret(args, service, _find_owner(args, service))
         if args.key not in secret.list_keys():
             raise CommandError(
-                f"key {args.key} not found in {secret}",
+                f"key {args.key} not found in {_describe_owner(secret.owner)}",
                 Exit.UNKNOWN,
                 _format_command(args, "ls"),
             )
@@ -302,7 +303,7 @@ def remove(args: Namespace, output: Output) -> None:
         with secret_rotation.warn_of_superseded(service, secret, [args.key], output):
             secret.write({args.key: None})
     if args.plan:
-        message = f"{args.key} would be deleted from {secret}"
+        message = f"{args.key} would be deleted from {_describe_owner(secret.owner)}"
         print_dry_run(output, message, f"{secret.name}/{args.key}", secret=secret.name, key=args.key)
         return
     output.result({"secret": secret.name, "key": args.key}, "", [f"{secret.name}/{args.key}"])

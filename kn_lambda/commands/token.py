@@ -98,7 +98,8 @@ def list_tokens(args: Namespace, output: Output) -> None:
         (
             token["id"],
             token["name"],
-            (token["tenant"] or "(all)") + (" (temporary only)" if token.get("temporary_only") else ""),
+            stages.format_name(token["tenant"] or "(all)")
+            + (" (temporary only)" if token.get("temporary_only") else ""),
             ",".join(token["rights"]) if token.get("valid", True) else "(not valid)",
             token["created_by"],
             output.age(token["created_at"]),

@@ -15,6 +15,7 @@ from jinja2.runtime import Context
 
 from automation.dead_letters import views as letter_texts
 from automation.functions import failure_groups, remedies, texts
+from components import stages
 from service.console import diff_lines, graphs, run_steps, times
 from service.console.command_lines import format_command
 
@@ -139,6 +140,8 @@ _ENVIRONMENT.filters.update(
     lines=_indented_json,
     kind=texts.short_event_type,
     command_line=format_command,
+    label=stages.format_name,
+    term=texts.display_term,
     modernized=texts.modernize_command,
     quoted=shlex.quote,
     tuple=tuple,

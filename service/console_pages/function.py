@@ -19,6 +19,7 @@ from automation.calls.subscribers import EventRoute
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
+from automation.function_secrets import secret_name_of
 from automation.functions import texts
 from automation.functions.conditions import Reason
 from automation.functions.failure_groups import group_failures
@@ -83,7 +84,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             conditions=status.conditions,
             backlog=status.backlog,
             lines=await lines_at(automation, description, location) if location else (),
-            settings=list(describe_settings(description["configuration"])),
+            settings=list(describe_settings(description["configuration"], secret_name_of(function_id))),
         )
 
     async def drift(request: Request) -> Response:

@@ -16,7 +16,7 @@ INSIDE = Configuration(http=True)
 PUBLIC = Configuration(http=True, public=Public())
 WITH_TOKEN = Configuration(http=True, public=Public(token_from="TOKEN"), env=(("TOKEN", "t" * 16),))
 REACHED = f"gains permission to be reached from the internet, at {URL}"
-ANYBODY = "gains permission to answer anybody there, without a token or a signature"
+ANYBODY = "accepts unauthenticated requests"
 
 
 @pytest.fixture

@@ -61,6 +61,7 @@ def test_mutating_commands_have_dry_run(command):
 
 @cases(
     ("get f", "describe f"),
+    ("runs ls --state sent-again", "runs ls --state retrying"),
     ("trial f", "replay-test f"),
     ("deploy --try", "deploy --replay-test"),
     ("promote f --trial 1", "promote f --replay-test 1"),
@@ -149,7 +150,7 @@ def test_drift_is_read_without_new_check(cli, server):
 
 
 @cases(
-    ("init new", "new would be created with …parser.py"),
+    ("init new", "new would be created with …handler.py"),
     ("context set other --server https://other.example", "context other would be created"),
     ("context set dev --token-stdin", "context dev would be updated"),
     ("context use local", "local would become the current context"),

@@ -50,7 +50,7 @@ def test_runs_ls_columns(cli):
     assert status == 0
     assert [" ".join(line.split()) for line in out.splitlines()] == [
         "RUN FUNCTION KIND REVISION UPDATED ATTEMPTS STATE LOCATION MESSAGE",
-        f"55555555 shop/prices call 2 {AT.format(5)} 1 failed - no vat",
+        f"55555555 shop/prices invocation 2 {AT.format(5)} 1 failed - no vat",
         containing("44444444 … next attempt in 5 min: no vat"),
     ]
     assert "next attempt in 5 min: no vat" in cli("runs ls --all", listed).out

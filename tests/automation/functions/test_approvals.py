@@ -231,7 +231,7 @@ def reading(secret):
     return service(env=[{"name": "KEY", "valueFrom": reference}, {"name": "MODE", "value": "fast"}])
 
 
-SAME, READ = "at most $32.85 per month, unchanged", "permission to read Secret {} (entry token)".format
+SAME, READ = "at most $32.85 per month, unchanged", "permission to read key token of Secret {}".format
 
 
 @cases(

@@ -104,8 +104,8 @@ def test_unchanged_code_is_skipped_with_health():
     assert "is already up to date" in RUNNING.after(start("v0")).reply.message
     assert "is not healthy: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
-    assert "is not healthy: exit code 1; fix the cause, or set `force`" in reply.message
-    assert "is not healthy; fix the cause, or set `force`" in replies.redact(reply).message
+    assert "is not healthy: exit code 1; fix the cause, or use --force" in reply.message
+    assert "is not healthy; fix the cause, or use --force" in replies.redact(reply).message
 
 
 def env(**variables):

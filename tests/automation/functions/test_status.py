@@ -10,6 +10,7 @@ from automation.functions.environment_status import EnvironmentObservations, env
 from automation.functions.failure_groups import group_failures
 from automation.functions.rollback_evidence import count_outcomes
 from automation.functions.status import Observed, deployment_outcome, status_of
+from components import naming
 from tests.automation import factories
 from tests.automation.factories import NOW, at
 from tests.automation.functions import scenarios
@@ -263,6 +264,18 @@ def test_describes_revision_author_and_action():
 )
 def test_describes_non_default_settings(configuration, said):
     assert dict(describe_settings(configuration)) == said
+
+
+@cases(
+    (naming.function_secret("acme..pr-7", "api"), "from the secret KEY"),
+    (naming.shared_secret("acme..pr-7"), "from the shared secret KEY"),
+)
+def test_settings_omit_names_of_managed_secrets(secret, expected):
+    configuration = {"secrets": [{"name": "K", "secret": secret, "key": "KEY"}]}
+
+    settings = describe_settings(configuration, naming.function_secret("acme..pr-7", "api"))
+
+    assert dict(settings) == {"K": expected}
 
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400

@@ -53,7 +53,7 @@ async def test_change_applies_once_and_outdates_other_plans(author, hello):
 async def test_reports_noop_or_invalid_change(author):
     for type, data, status, expected in [
         (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
-        (PROMOTE, "{}", 200, "No changes: revision 1 of lambda-acme-hello will receive all"),
+        (PROMOTE, "{}", 200, "No changes: revision 1 of acme/hello will receive all"),
         (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
         (DELETE, "{", 400, "data: malformed JSON"),
         (DELETE + HOSTILE, "{}", 400, "unknown event type"),
