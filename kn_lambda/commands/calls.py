@@ -151,8 +151,8 @@ def send(args: Namespace, output: Output) -> int:
         return Exit.DONE
     # A function's response event is passed through unchanged. A prebuilt image can return any content.
     is_from_function = "functionName" in reply or ("ce-type" in response.headers and "message" not in reply)
-    text = json.dumps(reply) if is_from_function else reply["message"]
-    output.result(reply, label_functions(sanitize(text)), [cloud_event["id"]])
+    text = json.dumps(reply) if is_from_function else label_functions(reply["message"])
+    output.result(reply, sanitize(text), [cloud_event["id"]])
     if response.status >= 400:
         return Exit.FAILED
     if reply.get("status") == "acknowledged":
