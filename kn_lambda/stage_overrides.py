@@ -15,6 +15,7 @@ _ALIASES: Final = {
     "calls": "history",
     "force_rebuild": "force",
     "max_scale": "max_replicas",
+    "may_circle": "allow_loop",
     "min_scale": "min_replicas",
     "minio": "s3",
     "target": "target_concurrency",
