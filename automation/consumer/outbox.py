@@ -59,7 +59,7 @@ class Outbox:
         if isinstance(error, PublishingBlocked):  # The connection has logged the alarm.
             await asyncio.sleep(_ALARM_POLL_SECONDS)
         else:
-            logger.warning("failed to publish an event; will retry: %r", error)
+            logger.warning("failed to publish an event; will retry: %s", repr(error))
             await asyncio.sleep(self._replica.config.backoff_seconds(failures))
 
     async def enqueue(self, message: Message, queue: str, **options: Any) -> bool:
