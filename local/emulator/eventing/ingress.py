@@ -20,7 +20,8 @@ from aiohttp import web
 from automation.events.size_limits import MAX_EVENT_BYTES
 from local.emulator.eventing.broker import BrokerQueues
 from local.emulator.eventing.dead_letters import DeadLetters
-from local.emulator.eventing.messages import InvalidEventError, decode
+from local.emulator.eventing.large_messages import decode_without_blocking
+from local.emulator.eventing.messages import InvalidEventError
 from local.emulator.http_server import read_at_most, send_continue
 
 _log = logging.getLogger(__name__)
@@ -80,7 +81,8 @@ class Ingress:
         if broker is None and not is_dead_letter:
             text = f"broker {name!r} not found in namespace {namespace!r}; the path must be /namespace/broker"
             return _reject(request, 404, text)
-        messages = decode({name.lower(): value for name, value in request.headers.items()}, body)
+        headers = {name.lower(): value for name, value in request.headers.items()}
+        messages = await decode_without_blocking(headers, body)
         if broker and any(len(event.data or b"") > MAX_EVENT_BYTES for event in messages):
             return _reject(request, 413, f"an event's data exceeds the limit of {MAX_EVENT_BYTES} bytes")
         # If one event has no hops left, the whole batch is rejected.

@@ -55,7 +55,7 @@ class EventingHarness:
     def _make(self, **options):
         self.store = Store()
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
-        options |= {"grace_seconds": 0.2, "max_body_bytes": 1 << 18}
+        options = {"grace_seconds": 0.2, "max_body_bytes": 1 << 18} | options
         self.eventing = Eventing(self.store, data_dir=self.data, **options)
 
     async def restart(self, **options):

@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 
 from automation.events.filters import InvalidFilter
 from local.emulator.apiserver.kinds import BROKER
+from local.emulator.eventing import messages
+from local.emulator.eventing.large_messages import LARGE_BYTES
 from local.emulator.eventing.messages import InvalidEventError, Message, decode
 from local.emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary
@@ -38,6 +40,18 @@ async def test_accepts_structured_and_batched_events(world):
         for request in await listener.wait_for_requests(len(bodies))
     ]
     assert received == [(body, "5", "true") for _, body in bodies]
+
+
+async def test_large_event_is_parsed_without_blocking_the_emulator(world, monkeypatch):
+    await world.restart(max_body_bytes=2 * LARGE_BYTES)
+    listener, data = await world.subscribe(), "x" * LARGE_BYTES
+    monkeypatch.setattr(messages, "_structured", None)  # Only another process can still parse an event.
+
+    assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(EVENT | {"data": data})) == (202, "")
+    status, text = await world.send(f"/{NS}/default", STRUCTURED, json.dumps([data]))
+
+    assert (await listener.wait_for_requests())[0]["body"] == json.dumps(data).encode()
+    assert (status, "must be a JSON object" in text) == (400, True)
 
 
 @pytest.mark.parametrize("time", ["2026-01-31T12:00:00.123456780+00:00", "2016-12-31t23:59:60z"])
