@@ -33,6 +33,13 @@ LONG_BYTES: Final = 256 * 1024
 MAX_WAITING_BYTES: Final = 32 * 2**20
 """Maximum size of one tenant's input that waits for one process. An idle process accepts any size."""
 
+FAIR_TIME_SHARE: Final = 0.2
+"""The share of a process's time above which `is_busy_with` reports a tenant."""
+MAX_BUSY_SECONDS: Final = 10.0
+"""For how long `is_busy_with` remembers a call."""
+
+_NICENESS: Final = 10
+"""If cores are scarce, a worker gets a tenth of the time of its parent, which serves all tenants."""
 _GC_THRESHOLD: Final = 1_000_000
 """Container allocations between garbage collections. Decoded documents have no reference cycles."""
 
@@ -47,6 +54,11 @@ def admit(size_bytes: int) -> None:
     """
     if size_bytes > SHORT_BYTES and not _process_for(size_bytes).has_room(size_bytes):
         raise Saturated("too many large messages are queued for parsing; retry later")
+
+
+def is_busy_with(tenant: str) -> bool:
+    """Return whether a tenant has input in a process, or has recently used more than FAIR_TIME_SHARE."""
+    return _medium_process.is_busy_with(tenant) or _large_process.is_busy_with(tenant)
 
 
 async def run(
@@ -91,6 +103,13 @@ class _Process:
         self._waiting_bytes = FairSemaphore[None](MAX_WAITING_BYTES)
         self._turns = FairExecutor(1, "large payloads")
         """The process takes calls in order, so a tenant may give it only one at a time."""
+        self._busy_until: dict[str, float] = {}
+        """When each tenant's average use falls to FAIR_TIME_SHARE."""
+
+    def is_busy_with(self, tenant: str) -> bool:
+        """See the function of the same name."""
+        has_input = self._waiting_bytes.slots_in_use(tenant) > 0
+        return has_input or REAL.monotonic() < self._busy_until.get(tenant, 0.0)
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether the current tenant may add input of this size."""
@@ -102,11 +121,12 @@ class _Process:
         """Queue a function call for the current tenant."""
         tenant = requester()
         self._waiting_bytes.acquire(tenant, size_bytes, force=True)
-        future = self._turns.submit(partial(self._call, partial(function, *args, **kwargs)), tenant)
+        future = self._turns.submit(partial(self._call, tenant, partial(function, *args, **kwargs)), tenant)
         future.add_done_callback(lambda _: self._waiting_bytes.release(tenant, size_bytes))
         return future
 
-    def _call(self, call: Callable[[], _T]) -> _T:
+    def _call(self, tenant: str, call: Callable[[], _T]) -> _T:
+        started_at = REAL.monotonic()
         with self._lock:
             try:
                 self._pool = self._pool or _start_pool()
@@ -114,7 +134,17 @@ class _Process:
             except BrokenProcessPool:
                 self._pool = _start_pool()
                 future = self._pool.submit(call)
-        return future.result()
+        try:
+            return future.result()
+        finally:
+            self._charge(tenant, started_at)
+
+    def _charge(self, tenant: str, started_at: float) -> None:
+        with self._lock:
+            now = REAL.monotonic()
+            until = max(started_at, self._busy_until.get(tenant, 0.0)) + (now - started_at) / FAIR_TIME_SHARE
+            busy = {name: at for name, at in self._busy_until.items() if at > now}
+            self._busy_until = busy | {tenant: min(until, now + MAX_BUSY_SECONDS)}
 
 
 _medium_process: Final = _Process()
@@ -137,6 +167,7 @@ def _initialize_worker() -> None:
     """
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
+    os.nice(_NICENESS)
     REAL.spawn(_exit_with_parent, "parent")
     gc.set_threshold(_GC_THRESHOLD)
 

@@ -32,7 +32,7 @@ from service.http_settings import IdentitySettings
 from service.metrics import Metrics
 from service.middleware import create_application
 from service.publish_endpoint import PublishEndpoint
-from service.rate_limits import ReadRate
+from service.rate_limits import FairRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, read_body
@@ -115,7 +115,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     )
     function_queues = HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
     automation.function_queues = function_queues
-    read_rate = ReadRate(settings.read_rate, time.monotonic)
+    read_rate = FairRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
         tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events
     )

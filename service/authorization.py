@@ -32,7 +32,7 @@ from automation.events.model import (
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
 from service.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.event_signatures import Signatures
-from service.rate_limits import ReadRate
+from service.rate_limits import FairRate
 from service.route_policy import BROKER_ONLY, EVENT_SENDER, Port, RoutePolicy
 from service.routing import Recheck
 from service.sessions import COOKIE, SCHEME, Sessions, require_same_origin
@@ -185,7 +185,7 @@ class RequestAuthenticator:
     def __init__(
         self,
         tokens: Tokens,
-        rate: ReadRate,
+        rate: FairRate,
         sessions: Sessions | None = None,
         identities: "Identities | None" = None,
     ) -> None:
@@ -204,7 +204,7 @@ class RequestAuthenticator:
         holder = await self._authenticate(request, policy)
         request.state.holder = holder
         request.state.context.set_sender(holder.sender, holder.tenant)
-        self._rate.admit(requesters.requester())
+        await self._rate.admit_and_pace(requesters.requester())
         return partial(self._recheck, request, policy)
 
     async def _identify_sender(self, authorization: str | None) -> None:

@@ -90,7 +90,7 @@ class HttpSettings:
     webhook_origins: tuple[str, ...] = ()
     """WEBHOOK_ORIGINS: senders whose CloudEvents webhook handshake is accepted, or `*` for all."""
     build_rate: Rate
-    """BUILD_RATE and BUILD_BURST: rate limit of build requests, per process."""
+    """BUILD_RATE and BUILD_BURST: rate limit of build requests that tenants share, per process."""
     third_party_build_rate: Rate
     """THIRD_PARTY_BUILD_RATE and _BURST: rate limit of each tenant's build requests, per process."""
     source_rate: Rate = UNLIMITED

@@ -5,6 +5,7 @@ of replicas. Sources have no limit by default. Behind a Broker, a limit would tu
 instead of letting it wait in the queue.
 """
 
+import asyncio
 import math
 import time
 from collections import OrderedDict, deque
@@ -14,7 +15,7 @@ from typing import Any, Final, TypeVar
 
 from automation.errors import Saturated
 from automation.events.field_readers import format_value
-from automation.requesters import OPERATOR, is_operator
+from automation.requesters import OPERATOR, is_operator, is_tenant
 from automation.threads import FairSemaphore
 
 MAX_KEYS: Final = 10_000
@@ -23,6 +24,12 @@ MAX_KEYS: Final = 10_000
 The least recently used is evicted.
 """
 
+UNPACED_REQUESTS: Final = 4
+"""Requests of a burst that start at once."""
+MAX_WAIT_SECONDS: Final = 0.5
+"""How long a request waits if other tenants have left it no slot."""
+
+_POLL_SECONDS: Final = 0.02
 _ROUNDING: Final = 1e-9
 _Value = TypeVar("_Value")
 
@@ -106,31 +113,62 @@ class Bucket:
         return wait
 
 
-class ReadRate:
-    """Limits each tenant's REST requests. `clock` returns monotonic seconds. Not thread-safe.
+class FairRate:
+    """A rate that tenants share, by the rule of `FairSemaphore`. Not thread-safe.
 
     A request holds one of its tenant's `burst` slots for as long as the rate needs to serve that many.
+    `clock` returns monotonic seconds, and `limit` names the limit.
     """
 
-    def __init__(self, rate: Rate, clock: Callable[[], float]) -> None:
+    def __init__(self, rate: Rate, clock: Callable[[], float], limit: str = READ) -> None:
         self._rate = rate
         self._clock = clock
+        self._limit = limit
         self._slots = FairSemaphore[None](rate.burst)
         self._held = deque[tuple[float, str]]()
         """When each slot is released, and its tenant."""
+        self._bursts = OrderedDict[str, Bucket]()
 
     def admit(self, tenant: str) -> None:
         """Count one request, or raise RateLimited without counting it."""
         if not self._rate.per_second:
             return
+        now = self._release_expired()
+        if not self._slots.acquire(tenant):
+            released_at = next((at for at, holder in self._held if holder == tenant), self._held[0][0])
+            raise RateLimited(self._limit, self._rate, released_at - now, self._describe(tenant))
+        self._held.append((now + self._rate.burst / self._rate.per_second, tenant))
+
+    async def admit_and_pace(self, tenant: str) -> None:
+        """Count one request. While others use the rate too, spread a tenant's burst out at that rate.
+
+        A burst that starts all at once would have the CPU to itself until it is done. A tenant that uses
+        less than half of its share waits briefly for a slot, because another's burst is about to expire.
+        """
+        for _ in range(round(MAX_WAIT_SECONDS / _POLL_SECONDS)):
+            self._release_expired()
+            if self._slots.has_room(tenant) or 2 * self._slots.slots_in_use(tenant) >= self._rate.burst:
+                break
+            await asyncio.sleep(_POLL_SECONDS)
+        self.admit(tenant)
+        if is_tenant(tenant) and self._slots.total_in_use > self._slots.slots_in_use(tenant):
+            burst = touch(self._bursts, tenant, Bucket())
+            seconds = burst.wait(Rate(self._rate.per_second, UNPACED_REQUESTS), self._clock())
+            burst.level += 1
+            if seconds:
+                await asyncio.sleep(seconds)
+
+    def _release_expired(self) -> float:
+        """Release the slots whose time is over, and return the current time."""
         now = self._clock()
         while self._held and self._held[0][0] <= now + _ROUNDING:
             self._slots.release(self._held.popleft()[1])
-        if not self._slots.acquire(tenant):
-            released_at = next((at for at, holder in self._held if holder == tenant), self._held[0][0])
-            subject = "the tokens without a tenant" if is_operator(tenant) else f"tenant {tenant}"
-            raise RateLimited(READ, self._rate, released_at - now, subject)
-        self._held.append((now + self._rate.burst / self._rate.per_second, tenant))
+        return now
+
+    def _describe(self, tenant: str) -> str:
+        if self._limit == TOTAL:
+            return "all tenants"
+        return "the tokens without a tenant" if is_operator(tenant) else f"tenant {tenant}"
 
 
 class RateLimits:
@@ -139,11 +177,10 @@ class RateLimits:
     def __init__(
         self, total: Rate, per_tenant: Rate, clock: Callable[[], float], source: Rate = UNLIMITED
     ) -> None:
-        self._total = total
+        self._total = FairRate(total, clock, TOTAL)
         self._per_tenant = per_tenant
         self._source = source
         self._clock = clock
-        self._total_bucket = Bucket()
         self._tenant_buckets = OrderedDict[str, Bucket]()
         self._sources = OrderedDict[tuple[str, str], Bucket]()
         self._admitted, self._received = OrderedDict[int, None](), OrderedDict[int, None]()
@@ -171,10 +208,8 @@ class RateLimits:
         now, bucket = self._clock(), touch(self._tenant_buckets, tenant, Bucket())
         if wait := bucket.wait(self._per_tenant, now):
             raise RateLimited(TENANT, self._per_tenant, wait, f"tenant {tenant.removeprefix(OPERATOR)}")
-        if wait := self._total_bucket.wait(self._total, now):
-            raise RateLimited(TOTAL, self._total, wait, "all tenants")
+        self._total.admit(tenant)
         bucket.level += 1
-        self._total_bucket.level += 1
         if event is not None:
             touch(self._admitted, hash(event), None)
 

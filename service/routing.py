@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
 
-from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Scope
@@ -35,8 +35,6 @@ _Content = TypeVar("_Content")
 RECHECK_AFTER_SECONDS: Final = 1.0
 """Authorization is rechecked if a response takes longer than this, because the token may have been revoked.
 """
-MAX_TENANT_REQUESTS: Final = 512
-"""Requests that a tenant's credentials can have in progress, including long polls and streams."""
 
 
 class MissingRoutePolicy(Exception):
@@ -98,17 +96,12 @@ def build_routes(
     policies_by_route = defaultdict[tuple[str, str], list[RoutePolicy]](list)
     for policy in policies:
         policies_by_route[policy.method, policy.path].append(policy)
-    in_progress, throttle = FairSemaphore[None](MAX_TENANT_REQUESTS), throttle or Throttle()
+    throttle = throttle or Throttle()
     return [
         Route(
             endpoint.path,
             _enforce_policy(
-                policies_by_route[endpoint.method, endpoint.path],
-                endpoint,
-                admit,
-                ports,
-                in_progress,
-                throttle,
+                policies_by_route[endpoint.method, endpoint.path], endpoint, admit, ports, throttle
             ),
             methods=[endpoint.method],
         )
@@ -121,7 +114,6 @@ def _enforce_policy(
     endpoint: Endpoint,
     admit: Admit | None,
     ports: Ports,
-    in_progress: FairSemaphore[None],
     throttle: Throttle,
 ) -> Handle:
     """Wrap an endpoint with the checks of its route policy."""
@@ -149,9 +141,13 @@ def _enforce_policy(
         async with throttle.delay_rejections():
             recheck = await admit(request, policy) if admit else None
             enforce_scope(request)
-            _count_request(request, in_progress)
-            if await throttle.wait() and recheck:
-                await recheck()
+            _count_request(request, throttle.in_progress)
+            if await throttle.wait(policy.method):
+                # Other methods notice this when they read their body, of which the check would take a part.
+                if policy.method == "GET" and await request.is_disconnected():
+                    raise ClientDisconnect
+                if recheck:
+                    await recheck()
             response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = redact_run_secrets(holder, response)

@@ -7,16 +7,21 @@ for seconds. A tenant that stays within its limits, or that waits after a 429, i
 
 import asyncio
 import contextlib
+import random
 import time
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Final
 
+from automation import large_payloads
 from automation.errors import Saturated
 from automation.requesters import is_tenant, requester
+from automation.threads import FairSemaphore
 from service.rate_limits import Bucket, Rate, touch
 
+MAX_TENANT_REQUESTS: Final = 512
+"""Requests that a tenant's credentials can have in progress, including long polls and streams."""
 TOLERATED_REJECTIONS: Final = Rate(10, 50)
 """Each accepted request cancels one rejection, so a tenant just above a quota is not throttled."""
 THROTTLE_SECONDS: Final = 20.0
@@ -25,21 +30,21 @@ REJECTION_PAUSE_SECONDS: Final = 0.25
 MAX_PAUSE_SECONDS: Final = 10.0
 BUSY_CPU_SHARE: Final = 0.5
 """The share of one core above which this process has no spare time."""
-BUSY_LAG_SECONDS: Final = 0.005
+BUSY_LAG_SECONDS: Final = 0.003
 """A slower timer also shows a busy process, whose share may be low because of a CPU limit."""
 MAX_TURN_SECONDS: Final = 1.0
-"""A throttled request starts at least this often, however busy the process is.
-
-One request can cost a second of CPU time after it has returned, such as an invocation with many events.
-"""
-_PROBE_SECONDS: Final = 0.002
+"""A throttled request starts at least this often, however busy other tenants keep the process."""
+PROBE_SECONDS: Final = 0.01
+"""The shortest turn. It gives a request time to show what it costs."""
 
 
 @dataclass
 class _Account:
     rejections: Bucket = field(default_factory=Bucket)
     throttled_until: float = 0.0
-    queue: asyncio.Lock = field(default_factory=asyncio.Lock)
+    queues: defaultdict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
+    """A queue for each HTTP method, so that a change does not wait behind hundreds of reads."""
+    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class Throttle:
@@ -47,6 +52,7 @@ class Throttle:
 
     def __init__(self, cpu_seconds: Callable[[], float] = time.process_time) -> None:
         self._cpu_seconds = cpu_seconds
+        self.in_progress = FairSemaphore[None](MAX_TENANT_REQUESTS)
         self._accounts = OrderedDict[str, _Account]()
         self._turn = asyncio.Lock()
         """Only the first request of each tenant waits for this lock, so tenants take turns."""
@@ -58,18 +64,28 @@ class Throttle:
         return tenant in self._accounts and time.monotonic() < self._accounts[tenant].throttled_until
 
     async def pause(self) -> None:
-        """Wait like `wait`, but for a limited time. It is for a request that has started."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(MAX_PAUSE_SECONDS):
-                await self.wait()
+        """Wait like `wait`, but for a limited time. It is for a request that has started.
 
-    async def wait(self) -> bool:
+        The limit varies, because a burst of rejections would otherwise return as another burst.
+        """
+        seconds = random.uniform(MAX_PAUSE_SECONDS / 5, MAX_PAUSE_SECONDS)  # noqa: S311 - not a secret
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self.wait(method="")
+
+    async def wait(self, method: str) -> bool:
         """Wait for the current tenant's turn, if it is throttled. Return whether it is."""
         if not self.is_throttled(requester()):
             return False
-        async with self._accounts[requester()].queue, self._turn:
-            await self._wait_for_spare_time()
-            self._last_turn = time.monotonic(), self._cpu_seconds()
+        tenant = requester()
+        account = self._accounts[tenant]
+        async with account.queues[method]:
+            # This process's CPU time omits large payloads, including those that return through the Broker.
+            while method == "POST" and large_payloads.is_busy_with(tenant) and self.is_throttled(tenant):
+                await asyncio.sleep(REJECTION_PAUSE_SECONDS)
+            async with account.turn, self._turn:
+                await self._wait_for_spare_time()
+                self._last_turn = time.monotonic(), self._cpu_seconds()
         return True
 
     @contextlib.asynccontextmanager
@@ -93,8 +109,8 @@ class Throttle:
         started_at, cpu_before = self._last_turn
         while True:
             probed_at = time.monotonic()
-            await asyncio.sleep(_PROBE_SECONDS)
-            elapsed, lag = time.monotonic() - started_at, time.monotonic() - probed_at
+            await asyncio.sleep(PROBE_SECONDS)
+            elapsed, lag = time.monotonic() - started_at, time.monotonic() - probed_at - PROBE_SECONDS
             is_busy = lag > BUSY_LAG_SECONDS or self._cpu_seconds() - cpu_before > BUSY_CPU_SHARE * elapsed
             if not is_busy or elapsed >= MAX_TURN_SECONDS:
                 return

@@ -324,16 +324,19 @@ class FunctionLogs:
         self._logs = logs
         self._find_state = find_state
         self._store = store
-        self._open = OpenLogs(system=system)
+        self._streams, self._reads = OpenLogs(system=system), OpenLogs(system=system)
+        """Streams stay open for hours, so a read that ends by itself does not compete with them."""
 
     def open(self, function: FunctionId, query: Query) -> Log[LogBatch]:
         """Return a function's log, which the caller closes. Raises Saturated."""
         log = FunctionLog(self._logs, function, self._find_state, query, self._store, self._system)
-        return self._open.open(EventLog(log, query.event, query.until) if query.event else log, requester())
+        slots = self._streams if query.follow else self._reads
+        return slots.open(EventLog(log, query.event, query.until) if query.event else log, requester())
 
     def close(self) -> None:
         """Close all logs."""
-        self._open.close()
+        self._streams.close()
+        self._reads.close()
         self._logs.close()
 
 

@@ -28,14 +28,14 @@ from service.console_pages import (
 from service.console_pages.responses import Console as Console
 from service.console_pages.responses import SharedQuery, error_page, is_navigation
 from service.errors import NotFound
-from service.rate_limits import ReadRate
+from service.rate_limits import FairRate
 from service.routing import Endpoint
 from service.sessions import Sessions
 
 _COUNT_TIMEOUT_SECONDS: Final = 0.5
 
 
-def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
+def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endpoint]:
     """Return the console's endpoints. Errors are rendered as pages."""
     modules = (change, code, dead_letters, events, function, function_list, plans, platform, runs, trace)
     pending_count = SharedQuery(partial(_count_pending_plans, console))

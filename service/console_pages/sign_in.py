@@ -10,7 +10,7 @@ from starlette.responses import Response
 from automation import requesters
 from service.console_pages.responses import Console, redirect_to, sign_in_form
 from service.errors import AccessDenied, Unauthorized
-from service.rate_limits import ReadRate
+from service.rate_limits import FairRate
 from service.routing import Endpoint
 from service.sessions import COOKIE, SESSION_SECONDS, Sessions, require_same_origin
 from service.tokens import READ
@@ -23,7 +23,7 @@ _REDIRECT_TARGET: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
 """Allowed targets of the redirect after sign-in."""
 
 
-def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
+def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def is_signed_in(request: Request) -> bool:

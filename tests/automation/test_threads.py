@@ -7,7 +7,8 @@ import signal
 import subprocess
 import sys
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 
@@ -18,10 +19,11 @@ from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, Tas
 from automation.requesters import ANONYMOUS, OPERATOR, PLATFORM, acting_as, requester
 from automation.threads import BoundedExecutor, FairSemaphore
 from kn_common.state_storage.locks import process_identity
+from kn_common.state_storage.system import REAL
 from tests.automation.conftest import Clock
 from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.tables import cases, expect_error
-from tests.waiting import eventually
+from tests.waiting import eventually, eventually_async
 
 MIDDLING, LONG = large_payloads.SHORT_BYTES + 1, large_payloads.LONG_BYTES + 1
 
@@ -140,6 +142,10 @@ async def test_long_input_runs_in_worker_processes():
     assert (error.value.details, await large_payloads.run(LONG, abs, -1)) == (("a", "b"), 1)
 
 
+def test_worker_has_a_lower_priority_than_its_parent():
+    assert large_payloads.run_blocking(LONG, os.nice, 0) == min(19, os.nice(0) + 10)
+
+
 async def test_rejects_concurrent_work_over_memory_limit(tmp_path):
     os.mkfifo(pipe := tmp_path / "pipe")
     large_payloads.admit(large_payloads.MAX_WAITING_BYTES + 1)
@@ -155,6 +161,30 @@ async def test_rejects_concurrent_work_over_memory_limit(tmp_path):
         await asyncio.to_thread(pipe.write_bytes, b"")  # ends the work
     await working
     large_payloads.admit(LONG)
+
+
+async def test_parser_time_counts_for_its_tenant_until_it_has_paused(monkeypatch):
+    now = [0.0]
+    monkeypatch.setattr(large_payloads, "REAL", Mock(wraps=REAL, monotonic=lambda: now[0]))
+    monkeypatch.setattr(large_payloads, "_large_process", large_payloads._Process())
+    future = Future()
+    monkeypatch.setattr(
+        large_payloads, "_start_pool", lambda: Mock(submit=lambda call: started.set() or future)
+    )
+    started = threading.Event()
+    with acting_as("parses"):
+        parsing = asyncio.create_task(large_payloads.run(LONG, abs, -1))
+    await asyncio.to_thread(started.wait)
+    assert (large_payloads.is_busy_with("parses"), large_payloads.is_busy_with("idle")) == (True, False)
+
+    now[0] = 1.0
+    future.set_result(1)
+    await parsing
+
+    now[0] = 1 / large_payloads.FAIR_TIME_SHARE - 0.1
+    assert large_payloads.is_busy_with("parses")
+    now[0] += 0.2
+    await eventually_async(lambda: not large_payloads.is_busy_with("parses"))
 
 
 def test_workers_exit_when_parent_is_killed():

@@ -4,19 +4,33 @@ The table is the route list, so a new route is covered without a change here.
 """
 
 import asyncio
+import contextlib
 import contextvars
 import re
 import threading
+from unittest.mock import AsyncMock
 
 import pytest
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
 
 from automation import requesters
+from automation.builds.logs import MAX_FOLLOWERS
 from automation.errors import DependencyUnavailable
 from automation.threads import FairExecutor, FairSemaphore
 from service.rate_limits import DEFAULT_RATES
+from service.request_context import create_request_context
 from service.rest.environment import EnvironmentStatus
-from service.route_policy import CONTROL_PLANE_ROUTES, EVENT_SENDER, RIGHTS, Port, TenantScope
-from service.routing import MAX_TENANT_REQUESTS
+from service.route_policy import (
+    CONSUMER_ROUTES,
+    CONTROL_PLANE_ROUTES,
+    EVENT_SENDER,
+    RIGHTS,
+    Port,
+    TenantScope,
+)
+from service.routing import Endpoint, build_routes
+from service.throttle import MAX_TENANT_REQUESTS, Throttle
 from tests.service.messages import NEWER, structured
 from tests.service.rest_harness import TOKEN
 from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for, two_tenants
@@ -170,7 +184,33 @@ async def test_tenant_cannot_hold_more_requests_than_its_share(world, monkeypatc
     tasks = await flood(world, events, 4 * MAX_TENANT_REQUESTS)
 
     responses = [await client_for(world, token).get("/whoami") for token in (ACME, SHOP, TOKEN)]
+    invoke = next(policy for policy in ROUTES if policy.path.endswith("/invocations"))
+    responses.append(await send(world, invoke, ACME, {"function:path": HELLO.name}))
     await end(tasks, stall)
 
-    assert [response.status_code for response in responses] == [429, 200, 200]
+    assert [response.status_code for response in responses] == [429, 200, 200, 429]
     assert f"{MAX_TENANT_REQUESTS} requests are in progress" in responses[0].text
+
+
+async def test_tenant_can_read_a_log_while_it_has_no_stream_left(world, monkeypatch):
+    client, path = client_for(world, ACME), f"/functions/{HELLO}/logs"
+    streams = [asyncio.create_task(client.get(f"{path}?follow=true")) for _ in range(MAX_FOLLOWERS)]
+    await asyncio.sleep(1)
+
+    responses = [await client.get(f"{path}?follow={follow}") for follow in ("true", "false")]
+    await end(streams, Stall(monkeypatch))
+
+    assert [response.status_code for response in responses] == [429, 200]
+
+
+@pytest.mark.parametrize(("message", "is_processed"), [("http.request", True), ("http.disconnect", False)])
+async def test_throttled_read_is_dropped_if_its_client_has_left(message, is_processed):
+    handle, throttle = AsyncMock(return_value=Response()), Throttle()
+    throttle.wait = AsyncMock(return_value=True)
+    (route,) = build_routes(CONSUMER_ROUTES, [Endpoint("GET", "/health", handle)], throttle=throttle)
+    scope = {"type": "http", "state": {"context": create_request_context({}, {})}}
+
+    with contextlib.suppress(ClientDisconnect):
+        await route.endpoint(Request(scope, AsyncMock(return_value={"type": message})))
+
+    assert handle.called == is_processed

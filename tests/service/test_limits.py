@@ -10,8 +10,9 @@ import zlib
 
 import pytest
 
+from automation.requesters import OPERATOR
 from service import strict_json
-from service.rate_limits import MAX_KEYS, Rate, RateLimited, RateLimits
+from service.rate_limits import MAX_KEYS, UNPACED_REQUESTS, FairRate, Rate, RateLimited, RateLimits
 from service.request_body import SMALL_BODY_BYTES, ByteBudget
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text
@@ -169,7 +170,8 @@ def count_admitted(limits, tenant, tries=1):
 
 @cases(
     (UNLIMITED, Rate(10, 20), [(0, "a", 20), (0.5, "a", 5), (0, "b", 20)]),
-    (Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 2), (0, "c", 0), (10, "c", 8)]),
+    (Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 6), (0, "c", 3), (10, "c", 8)]),
+    (Rate(1, 4), UNLIMITED, [*zip([0] * 5, "abcde", (4, 2, 1, 1, 0), strict=True), (0, OPERATOR, 1)]),
     (UNLIMITED, UNLIMITED, [(0, "a", 30)]),
 )
 def test_build_rate_allows_burst_then_refills(total, each, turns):
@@ -202,11 +204,40 @@ def test_duplicates_are_free_and_rejections_have_retry_after(rates, count, limit
     with pytest.raises(RateLimited, match=f"{words}.* per second, burst 3") as rejected:
         count(limits, "a", 4)
 
-    assert (rejected.value.limit, rejected.value.retry_after) == (limit, 0.5)
-    if limit != "total":
-        count(limits, "b", 5)
-    clock.now += 0.5
+    seconds = 1.5 if limit == "total" else 0.5  # A shared rate releases a burst as a whole.
+    assert (rejected.value.limit, rejected.value.retry_after) == (limit, seconds)
+    count(limits, "b", 5)
+    clock.now += seconds
     count(limits, "a", 4)
+
+
+@pytest.mark.virtual_clock
+@cases(("a", ["b"], True), ("a", [], False), (OPERATOR, ["b"], False))
+async def test_burst_of_reads_is_paced_while_others_read(tenant, others, is_paced):
+    rate, began = FairRate(Rate(50, 100), time.monotonic), time.monotonic()
+
+    async def start_time(name):
+        await rate.admit_and_pace(name)
+        return time.monotonic() - began
+
+    seconds = await asyncio.gather(*map(start_time, [*others, *[tenant] * (UNPACED_REQUESTS + 50), *others]))
+
+    assert max(seconds) == pytest.approx(1 if is_paced else 0, abs=0.01)
+    assert seconds[-1] == pytest.approx(0, abs=0.01)
+
+
+@pytest.mark.virtual_clock
+@cases((1.8, False), (1.0, True))
+async def test_tenant_below_half_of_its_share_waits_for_another_burst_to_expire(seconds, is_rejected):
+    rate = FairRate(Rate(50, 100), time.monotonic)
+    for tenant in ["a"] * 100 + ["b"] * 50:
+        rate.admit(tenant)
+    await asyncio.sleep(seconds)
+    for _ in range(25):
+        rate.admit("c")
+
+    with pytest.raises(RateLimited) if is_rejected else contextlib.nullcontext():
+        await rate.admit_and_pace("c")
 
 
 def test_limiter_keeps_only_recent_tenants_and_events():

@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
+import uvloop
 
 from kn_common.ports import reserve_port
 from service import __main__ as program
@@ -27,6 +28,7 @@ from tests.service.server_process import REQUIRED_VARIABLES, Process
 from tests.waiting import eventually, eventually_async
 
 HEADERS = binary(CALL)["headers"]
+CONNECTIONS = 64
 
 
 @pytest.fixture
@@ -222,6 +224,23 @@ async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged
             assert actual == statuses, "400 is said of an empty event"
 
     assert automation.closed_with
+
+
+def test_accepts_several_connections_in_one_turn_of_the_loop(client, tmp_path):
+    async def count_turns():
+        async with run_server(client.app, tmp_path) as server:
+            address, turns = server.servers[0].sockets[0].getsockname(), 0
+            with contextlib.ExitStack() as connections:
+                for _ in range(CONNECTIONS):
+                    connections.enter_context(socket.create_connection(("127.0.0.1", address[1])))
+                while len(server.server_state.connections) < CONNECTIONS:
+                    turns += 1
+                    await asyncio.sleep(0)
+            return turns
+
+    issue(tmp_path)
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        assert runner.run(count_turns()) < CONNECTIONS / 2
 
 
 async def test_serves_renewed_certificate_once_complete(client, tmp_path_factory):

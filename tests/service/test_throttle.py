@@ -2,9 +2,11 @@
 
 import asyncio
 import time
+from collections import Counter
 
 import pytest
 
+from automation import large_payloads
 from automation.errors import Saturated
 from automation.requesters import OPERATOR, acting_as
 from service import throttle as limits
@@ -25,10 +27,10 @@ async def reject(throttle, tenant, count):
     await asyncio.gather(*(request() for _ in range(count)))
 
 
-async def start_time(throttle, tenant):
+async def start_time(throttle, tenant, method="GET"):
     with acting_as(tenant):
         began = time.monotonic()
-        await throttle.wait()
+        await throttle.wait(method)
         return time.monotonic() - began
 
 
@@ -64,7 +66,7 @@ async def test_throttled_requests_wait_only_while_the_process_is_busy(cpu_share,
     )
 
     assert other == pytest.approx(0, abs=0.001)
-    assert 8 * turn_seconds <= max(throttled) <= 10 * turn_seconds + 0.05
+    assert 8 * turn_seconds <= max(throttled) <= 10 * (turn_seconds + limits.PROBE_SECONDS) + 0.05
 
 
 async def test_throttled_tenants_take_turns():
@@ -76,3 +78,41 @@ async def test_throttled_tenants_take_turns():
     *_, other = await asyncio.gather(*(start_time(throttle, name) for name in [*["acme"] * 30, "other"]))
 
     assert other < 4 * limits.MAX_TURN_SECONDS
+
+
+async def test_rejections_of_a_burst_do_not_all_end_at_once():
+    throttle, began = Throttle(time.monotonic), time.monotonic()
+
+    async def end_time():
+        await reject(throttle, "acme", 1)
+        return round(time.monotonic() - began)
+
+    seconds = Counter(await asyncio.gather(*(end_time() for _ in range(4 * FLOOD))))
+
+    assert max(seconds) <= limits.MAX_PAUSE_SECONDS
+    assert max(seconds.values()) < 2 * FLOOD
+
+
+async def test_change_does_not_wait_behind_reads():
+    throttle = Throttle(time.monotonic)
+    await reject(throttle, "acme", FLOOD)
+
+    *_, change = await asyncio.gather(
+        *(start_time(throttle, "acme", method) for method in [*["GET"] * 30, "DELETE"])
+    )
+
+    assert change < 3 * limits.MAX_TURN_SECONDS
+
+
+async def test_events_wait_while_their_tenant_keeps_the_parser_busy(monkeypatch):
+    throttle = Throttle(lambda: 0.0)
+    await asyncio.gather(reject(throttle, "acme", FLOOD), reject(throttle, "other", FLOOD))
+    busy_until = time.monotonic() + 5
+    monkeypatch.setattr(
+        large_payloads, "is_busy_with", lambda tenant: tenant == "acme" and time.monotonic() < busy_until
+    )
+
+    requests = ("acme", "POST"), ("acme", "GET"), ("other", "POST")
+    seconds = await asyncio.gather(*(start_time(throttle, *request) for request in requests))
+
+    assert [round(value) for value in seconds] == [5, 0, 0]

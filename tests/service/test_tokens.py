@@ -19,7 +19,7 @@ from service import VERSION, openapi, request_context, routing
 from service.authorization import RequestAuthenticator
 from service.cloudevents import serialize_message
 from service.event_signatures import SignatureSettings
-from service.rate_limits import Rate, ReadRate
+from service.rate_limits import FairRate, Rate
 from service.route_policy import RoutePolicy
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
@@ -277,7 +277,7 @@ async def test_long_response_stops_when_access_is_revoked(by_session, line, hour
             StreamingResponse(chunks()) if streams else Response("".join([chunk async for chunk in chunks()]))
         )
 
-    guard = RequestAuthenticator(token_store, ReadRate(Rate(0, 1), clock), sessions)
+    guard = RequestAuthenticator(token_store, FairRate(Rate(0, 1), clock), sessions)
     policy = RoutePolicy(method="GET", path="/x", requirement="deploy", in_browsers=True)
     (route,) = routing.build_routes([policy], [routing.Endpoint("GET", "/x", handle)], guard.admit)
     scope = {"type": "http", "method": "GET", "headers": [(name.encode(), value.encode())]}
