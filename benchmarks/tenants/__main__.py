@@ -1,8 +1,8 @@
 """`make bench-tenants`: the errors and latency of a quiet tenant, with and without an abusive one.
 
-Both use the control plane of the local platform, with its default limits. Phases with and without the abuser
-alternate, so that a change in the machine's load affects both. Exits with 1 if the quiet tenant or the
-operator gets an error.
+Both use the control plane of the local platform, with its default limits. Each round starts a new platform,
+because the abuser leaves hours of work behind, which would slow the next phase without it. Exits with 1 if a
+target is missed.
 """
 
 import asyncio
@@ -10,7 +10,6 @@ import contextlib
 import itertools
 import json
 import os
-import re
 import sys
 import time
 from collections import Counter, defaultdict
@@ -20,17 +19,19 @@ from functools import partial
 from typing import Any, Final
 
 import aiohttp
+import psutil
 
+from automation import large_payloads
 from benchmarks.main import Bench, with_platform
-from benchmarks.measure import Measured, options, percentiles, publish, wait_until_idle
+from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.tenants import abuser, api
 from benchmarks.tenants.api import Request
-from components.naming import DELAYED_EVENTS
 from local.api_tokens import tokens_file
-from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY
+from local.emulator.addresses import REGISTRY
 from local.processes import PLATFORM, ROOT, SERVICE
 
-TARGETS: Final = {"errors": "0", "p99_ratio": "<= 3"}
+MAX_P99_RATIO: Final = 3
+TARGETS: Final = {"errors": "0", "p99_ratio": f"<= {MAX_P99_RATIO}"}
 SETTINGS: Final = {"TENANT_ISOLATION": "true", "TENANT_QUOTAS": json.dumps({"*": {"eventsPerSecond": 200}})}
 """The event rate is that of a new stack. Without other quotas, more of the abuser's work is accepted."""
 QUIET: Final = "quiet"
@@ -40,7 +41,7 @@ OPERATOR: Final = "revoke_token"
 REQUESTS_PER_SECOND: Final = 42
 _TIMEOUT_SECONDS: Final = 30
 _DEPLOY_SECONDS: Final = 120
-_SETTLE_SECONDS: Final = 20
+_WARM_UP_SECONDS: Final = 2
 
 Operations = Mapping[str, tuple[aiohttp.ClientSession, Callable[[], Request]]]
 
@@ -98,28 +99,6 @@ async def abusing(settings: Mapping[str, str], responses: Counter[str]) -> Async
     responses.update(json.loads(output))
 
 
-async def discard_backlog(bench: Bench) -> None:
-    """Delete the abuser's delayed events. They would take hours, and slow the phases without the abuser."""
-    bucket = f"{bench.addresses.storage}/{CONTEXT_BUCKET}"
-    while True:
-        async with bench.http.get(f"{bucket}?list-type=2&prefix={DELAYED_EVENTS}") as response:
-            response.raise_for_status()
-            keys = re.findall("<Key>(.*?)</Key>", await response.text())
-        for key in keys:
-            await bench.http.delete(f"{bucket}/{key}", raise_for_status=True)
-        await asyncio.sleep(1)
-
-
-async def settle(bench: Bench) -> None:
-    """Wait until earlier work has ended. If some is left, the result `alone_cores` shows it."""
-    discarding = asyncio.create_task(discard_backlog(bench))
-    with contextlib.suppress(TimeoutError):
-        await asyncio.wait_for(wait_until_idle(*bench.session.pids.values()), _SETTLE_SECONDS)
-    discarding.cancel()
-    with contextlib.suppress(asyncio.CancelledError):
-        await discarding
-
-
 async def require(http: aiohttp.ClientSession, request: Request) -> Any:
     """Return the JSON response to a request that must succeed."""
     status, body = await api.send(http, request)
@@ -159,14 +138,32 @@ async def prepare(operator: aiohttp.ClientSession) -> dict[str, str]:
         return {"etag": response.headers["etag"], "registry": REGISTRY}
 
 
-async def measure_tenants(rounds: int, seconds: float, bench: Bench) -> Measured:
-    """Measure the quiet tenant alone, and then beside the abuser, in each round."""
-    url, alone, abused, responses = bench.addresses.service, Samples(), Samples(), Counter[str]()
+def lower_priority_of_abusers_pods(bench: Bench) -> None:
+    """On a cluster, functions have CPU limits and other cores. Here they would compete with the platform."""
+    for process in psutil.Process(bench.session.pids[PLATFORM]).children(recursive=True):
+        with contextlib.suppress(psutil.Error):
+            if abuser.TENANT in process.environ().get("K_SERVICE", ""):
+                abuser.lower_priority(process.pid)
+
+
+async def warm_up(bench: Bench, operations: Operations, quiet: aiohttp.ClientSession) -> None:
+    """Start the processes that parse large payloads, open connections and fill caches.
+
+    A replica does that once. The abuser would pay for those starts, and fewer of its requests would run.
+    """
+    for size_bytes in (large_payloads.SHORT_BYTES, large_payloads.LONG_BYTES):
+        await require(quiet, api.event(api.CUSTOM_EVENT, "order", json.dumps("x" * size_bytes).encode()))
+    await measure_phase(bench, operations, _WARM_UP_SECONDS, Samples())
+
+
+async def measure_round(seconds: float, alone: Samples, abused: Samples, bench: Bench) -> Measured:
+    """Measure the quiet tenant alone, and then beside the abuser. Return the abuser's responses."""
+    url, responses = bench.addresses.service, Counter[str]()
     connect = partial(api.connect, url, timeout_seconds=_TIMEOUT_SECONDS)
-    load_before = os.getloadavg()[0]
     async with connect(tokens_file(bench.addresses).read_text().strip()) as operator:
         quiet_token, abuser_token = [await create_token(operator, name) for name in (QUIET, abuser.TENANT)]
         settings = {"url": url, "token": abuser_token["token"], **await prepare(operator)}
+        lower_priority_of_abusers_pods(bench)
         async with connect(quiet_token["token"]) as quiet:
             operations: Operations = {
                 "list": (quiet, partial(Request, "GET", "/functions")),
@@ -180,17 +177,11 @@ async def measure_tenants(rounds: int, seconds: float, bench: Bench) -> Measured
                     partial(Request, "DELETE", f"/tokens/{abuser_token['id']}?dry_run=true"),
                 ),
             }
-            await measure_phase(bench, operations, 1, Samples())  # opens connections and fills caches
-            for _ in range(rounds):
-                await settle(bench)
-                await measure_phase(bench, operations, seconds, alone)
-                async with abusing(settings, responses):
-                    await measure_phase(bench, operations, seconds, abused)
-    load = {"before": round(load_before, 2), "after": round(os.getloadavg()[0], 2)}
-    return summarize(alone, abused, rounds * seconds) | {
-        "abuser_responses": dict(sorted(responses.items())),
-        "load_average": load,
-    }
+            await warm_up(bench, operations, quiet)
+            await measure_phase(bench, operations, seconds, alone)
+            async with abusing(settings, responses):
+                await measure_phase(bench, operations, seconds, abused)
+    return dict(responses)
 
 
 def summarize(alone: Samples, abused: Samples, seconds: float) -> Measured:
@@ -201,6 +192,7 @@ def summarize(alone: Samples, abused: Samples, seconds: float) -> Measured:
         results[f"{kind}_requests"] = len(samples.quiet_seconds)
         results[f"{kind}_errors"] = dict(samples.errors)
         results[f"{kind}_ms"] = percentiles(samples.quiet_seconds)
+        results[f"{kind}_max_ms"] = round(max(samples.quiet_seconds) * 1000)
         results |= {f"{kind}_{name}_ms": percentiles(values) for name, values in samples.seconds.items()}
         results[f"{kind}_cores"] = {
             process: round(used / seconds, 2) for process, used in samples.cpu_seconds.items()
@@ -208,8 +200,32 @@ def summarize(alone: Samples, abused: Samples, seconds: float) -> Measured:
     return results
 
 
+def find_misses(results: Measured) -> list[str]:
+    """Return the targets that were missed. Without the abuser's expensive work, a result means nothing."""
+    accepted = {key.split()[0] for key in results["abuser_responses"] if key.split()[1].startswith("2")}
+    return [
+        *(["errors"] if results["errors"] else []),
+        *(["p99_ratio"] if results["p99_ratio"] > MAX_P99_RATIO else []),
+        *(f"the abuser's {name} never ran" for name in abuser.EXPENSIVE if name not in accepted),
+    ]
+
+
+def main() -> None:
+    """Run the benchmark, publish its results, and exit with 1 if it misses a target."""
+    args = options(__doc__, rounds=(2, "pairs of phases"), seconds=(60.0, "duration of a phase"))
+    alone, abused, responses = Samples(), Samples(), Counter[str]()
+    load_before = os.getloadavg()[0]
+    for _ in range(args.rounds):
+        work = partial(measure_round, args.seconds, alone, abused)
+        responses.update(asyncio.run(with_platform((), work, SETTINGS)))
+    results = summarize(alone, abused, args.rounds * args.seconds) | {
+        "abuser_responses": dict(sorted(responses.items())),
+        "load_average": {"before": round(load_before, 2), "after": round(os.getloadavg()[0], 2)},
+    }
+    publish("tenants", results, TARGETS)
+    if misses := find_misses(results):
+        sys.exit(f"missed: {', '.join(misses)}")
+
+
 if __name__ == "__main__":
-    args = options(__doc__, rounds=(2, "pairs of phases"), seconds=(15.0, "duration of a phase"))
-    measured = asyncio.run(with_platform((), partial(measure_tenants, args.rounds, args.seconds), SETTINGS))
-    publish("tenants", measured, TARGETS)
-    sys.exit(1 if measured["errors"] else 0)
+    main()

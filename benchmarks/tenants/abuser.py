@@ -26,11 +26,13 @@ FUNCTIONS: Final = {
     SLEEPER: "import time\n\n\ndef handler(event):\n    time.sleep(0.5)\n",
     SPLITTER: "def handler(event):\n    return [{'specversion': '1.0', 'type': 'item.found'}] * 1000\n",
 }
+EXPENSIVE: Final = ("returned_events", "invocations", "large_events", "medium_events", "deployments")
+"""The activities of which some requests must be accepted."""
 _LOWEST_PRIORITY: Final = 19
 _HOLD_FIRST_SECONDS: Final = 0.1
 """Requests that stay open start first, because the others would use up the tenant's request rate.
 
-With a longer head start, the tenant is throttled before any of its expensive requests has run.
+With a longer head start, the tenant is throttled before its expensive requests arrive, and fewer of them run.
 """
 
 Activities = Mapping[str, tuple[int, Callable[[int], Request]]]
@@ -60,7 +62,8 @@ def _busy_activities(registry: str) -> Activities:
         "invocations": (64, lambda _: api.event(api.INVOKE, SLEEPER)),
         "polls": (32, lambda client: Request("GET", paths[client % len(paths)])),
         "events": (32, lambda _: api.event(api.CUSTOM_EVENT, "order")),
-        "large_events": (8, lambda client: api.event(api.CUSTOM_EVENT, "order", (medium, large)[client % 2])),
+        "large_events": (4, lambda _: api.event(api.CUSTOM_EVENT, "order", large)),
+        "medium_events": (4, lambda _: api.event(api.CUSTOM_EVENT, "order", medium)),
         "deployments": (8, deploy),
     }
 
@@ -107,14 +110,15 @@ async def _abuse(url: str, token: str, etag: str, registry: str) -> Counter[str]
     return counts
 
 
-def _lower_priority() -> None:
+def lower_priority(pid: int) -> None:
     """Leave the CPU to the platform. Linux may schedule each session as a group, with its own priority."""
-    os.setsid()
-    os.nice(_LOWEST_PRIORITY)
-    with contextlib.suppress(OSError):
-        Path("/proc/self/autogroup").write_text(str(_LOWEST_PRIORITY))
+    os.setpriority(os.PRIO_PROCESS, pid, _LOWEST_PRIORITY)
+    if os.getsid(pid) == pid:
+        with contextlib.suppress(OSError):
+            Path(f"/proc/{pid}/autogroup").write_text(str(_LOWEST_PRIORITY))
 
 
 if __name__ == "__main__":
-    _lower_priority()
+    os.setsid()
+    lower_priority(os.getpid())
     print(json.dumps(asyncio.run(_abuse(**json.loads(sys.stdin.readline())))))
