@@ -2,7 +2,7 @@
 
 RabbitMQ, the control plane, the consumer and the Python wrapper are the real programs. The local platform
 builds the function and provides the API server and the storage. Requires `rabbitmq-server` on the PATH, and
-the Git history for the baseline. Triggers are measured if EVENTING_RABBITMQ names a folder with
+the Git history for earlier releases. Triggers are measured if EVENTING_RABBITMQ names a folder with
 eventing-rabbitmq's `ingress` and `dispatcher`.
 
 The consumer connects with TLS, as in a default stack. Knative's programs connect without it.
@@ -14,6 +14,7 @@ of each kind. An `api` event is an `invoke.async` that the control plane validat
 
 import argparse
 import asyncio
+import statistics
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -21,23 +22,31 @@ from typing import Final
 
 import uvloop
 
-from benchmarks.delivery import paths
-from benchmarks.delivery.functions import SLOW, deploy_functions
+from benchmarks.delivery import overload, paths
+from benchmarks.delivery.functions import ECHO, LIMITED, SLOW, deploy_functions
 from benchmarks.delivery.load import NAMED, SUBSCRIBED, THROUGH_API, Sender, Target, open_sender, repeat
 from benchmarks.delivery.paths import Setup
 from benchmarks.measure import Measured, options, percentiles, publish
 from local.commands import CACHE
-from local.processes import Session
+from local.processes import ROOT, Session
 from tests.rabbitmq.conftest import Rabbit, serving
 
-BASELINE: Final = "120b5d4d"
-PARTS: Final = ("amqp", "without_tls", "saturated", "replicas", "backlog", "baseline", "triggers")
+PARTS: Final = (
+    *("amqp", "without_tls", "saturated", "replicas", "backlog", "baseline", "triggers"),
+    *("previous_release", "overload", "function_overload"),
+)
 TARGETS: Final = {
-    "ours_to_rabbitmq_cpu": "<= 1",
+    "total_cpu_to_previous_release": "<= 1.1",
+    "overload_to_peak": "> 0.8",
+    "overload_lost_events": "0",
+    "function_overload_to_peak": "> 0.8",
+    "function_overload_lost_events": "0",
     "two_replicas_to_one_cpu": "<= 1",
     "two_replicas_twice_the_senders_to_one_cpu": "<= 1",
     "backlog_to_quiet_p99": "< 2",
 }
+_OVERLOADS: Final = {"overload": (ECHO, {}), "function_overload": (LIMITED, {"seconds": 0.05})}
+"""The function and its data. The limit is the CPU in the first run, and its concurrency in the second."""
 _KINDS: Final = {"named": NAMED, "subscribed": SUBSCRIBED}
 _RABBITMQ_STATISTICS_MS: Final = 5000
 """RabbitMQ's default. The shorter interval of the tests would inflate its CPU time."""
@@ -77,6 +86,30 @@ async def measure_backlog(sender: Sender, target: Target, waiting_events: int) -
     }
 
 
+async def compare_with_previous_release(setup: Setup, sender: Sender, args: argparse.Namespace) -> Measured:
+    """Measure the CPU time of all processes. The releases alternate, and so does the one that starts."""
+    roots = {"previous_release": paths.export_release(paths.PREVIOUS_RELEASE, setup.folder), "current": ROOT}
+    rounds: dict[str, list[dict[str, float]]] = {name: [] for name in roots}
+    for number in range(args.rounds):
+        for name in sorted(roots, reverse=bool(number % 2)):
+            async with paths.amqp_path(setup, root=roots[name]) as target:
+                cpu_ms = await sender.measure_total_cpu(target, events=args.events // 3, senders=args.senders)
+                rounds[name].append(cpu_ms)
+    ratios = [
+        round(sum(current.values()) / sum(previous.values()), 2)
+        for current, previous in zip(rounds["current"], rounds["previous_release"], strict=True)
+    ]
+    results: Measured = {
+        "total_cpu_to_previous_release": statistics.median(ratios),
+        "total_cpu_rounds": ratios,
+    }
+    for name, samples in rounds.items():
+        results[f"{name}_cpu_ms"] = {
+            role: round(statistics.median(sample[role] for sample in samples), 2) for role in samples[0]
+        }
+    return results
+
+
 async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) -> Measured:
     """Measure the selected parts, and compute the ratios between them."""
     parts, results = args.only or PARTS, Measured()
@@ -109,7 +142,7 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
         results["two_replicas_twice_the_senders_to_one_cpu"] = round(ours("doubled") / ours("amqp"), 2)
         results["two_replicas_to_one_cpu"] = round(ours("two_replicas") / ours("amqp"), 2)
     if "baseline" in parts:
-        root = paths.export_release(BASELINE, setup.folder / BASELINE)
+        root = paths.export_release(paths.BASELINE, setup.folder)
         async with paths.amqp_path(setup, root=root) as target:
             results |= await measure_kinds(sender, target, "baseline", args)
         results["baseline_ours_to_rabbitmq_cpu"] = ours_to_rabbitmq("baseline")
@@ -121,6 +154,14 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
     if "backlog" in parts:
         async with paths.amqp_path(setup) as target:
             results |= await measure_backlog(sender, target, args.backlog)
+    if "previous_release" in parts:
+        results |= await compare_with_previous_release(setup, sender, args)
+    for part in filter(parts.__contains__, _OVERLOADS):
+        async with paths.amqp_path(setup, backlog_bytes=overload.BACKLOG_BYTES) as target:
+            figures = await overload.measure_overload(
+                sender, target, *_OVERLOADS[part], senders=args.saturating, seconds=args.overload
+            )
+        results |= {f"{part}_{name}": value for name, value in figures.items()}
     return results
 
 
@@ -144,8 +185,10 @@ def main() -> None:
         PARTS,
         events=(3000, "events of each kind"),
         senders=(4, "events in flight"),
-        saturating=(40, "events in flight in the part `saturated`"),
+        saturating=(40, "events in flight for a peak rate"),
         backlog=(10_000, "events that wait for the slow function"),
+        rounds=(5, "comparisons with the previous release"),
+        overload=(15.0, "seconds of overload"),
     )
     with tempfile.TemporaryDirectory(prefix="bench-delivery-") as name:
         home = Path(name) / "rabbitmq"

@@ -19,6 +19,8 @@ ECHO: Final = "echo"
 """Returns its event immediately. It also subscribes to CUSTOM_TYPE."""
 SLOW: Final = "slow"
 """Takes a second per event, so that its events accumulate."""
+LIMITED: Final = "limited"
+"""Takes few events at a time, so that its capacity is below that of the platform."""
 CUSTOM_TYPE: Final = "order.paid"
 
 _HANDLER: Final = """\
@@ -31,7 +33,7 @@ receipts = socket.socket(type=socket.SOCK_DGRAM)
 async def handler(event):
     if "seconds" in event:
         await asyncio.sleep(event["seconds"])
-    else:
+    if "id" in event:
         receipts.sendto(event["id"].encode(), ("127.0.0.1", event["port"]))
     return event
 """
@@ -40,6 +42,7 @@ async def handler(event):
 _SPECS: Final[Mapping[str, Any]] = {
     ECHO: {"scaling": {"minReplicas": 1}, "on": [{"type": CUSTOM_TYPE}]},
     SLOW: {},
+    LIMITED: {"scaling": {"maxReplicas": 1, "containerConcurrency": 10}},
 }
 
 

@@ -2,11 +2,12 @@
 
 import asyncio
 import itertools
+import socket
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import aiohttp
 
@@ -17,7 +18,8 @@ from components.manifests.function import START_EVENT, start_source
 NAMED: Final = {"ce-type": START_EVENT, "ce-subject": ECHO}
 SUBSCRIBED: Final = {"ce-type": CUSTOM_TYPE, "ce-thirdpartyid": TENANT}
 THROUGH_API: Final = {"ce-type": "io.knative.lambda.invoke.async", "ce-subject": f"{TENANT}/{ECHO}"}
-_PADDING: Final = "x" * 500
+PADDING: Final = "x" * 500
+_RECEIVE_BYTES: Final = 8 * 2**20
 _TIMEOUT_SECONDS: Final = 120
 _SETTLE_SECONDS: Final = 2.0
 """Time for the last responses, log lines and invocation records to be processed."""
@@ -47,16 +49,22 @@ class Sender(asyncio.DatagramProtocol):
         self._http = http
         self._numbers = itertools.count()
         self._waiting: dict[bytes, asyncio.Future[float]] = {}
-        self._port = 0
+        self.port = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Note the port to which the handler reports."""
-        self._port = transport.get_extra_info("sockname")[1]
+        self.port = transport.get_extra_info("sockname")[1]
+        # A dropped datagram would look like a lost event.
+        transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BYTES)
 
     def datagram_received(self, data: bytes, addr: Any) -> None:
         """Record the arrival of an event."""
         if (arrival := self._waiting.pop(data, None)) and not arrival.done():
             arrival.set_result(time.perf_counter())
+
+    def expect(self, name: str) -> asyncio.Future[float]:
+        """Return a future for the time at which the handler reports the event with this name."""
+        return self._waiting.setdefault(name.encode(), asyncio.get_running_loop().create_future())
 
     async def post(self, target: Target, attributes: Mapping[str, str], data: Mapping[str, Any]) -> None:
         """Return once an event is accepted."""
@@ -71,9 +79,9 @@ class Sender(asyncio.DatagramProtocol):
     async def measure_latency(self, target: Target, attributes: Mapping[str, str]) -> float:
         """Return the seconds from sending an event to the start of its handler."""
         name, started = f"{time.perf_counter_ns()}", time.perf_counter()
-        arrival = self._waiting[name.encode()] = asyncio.get_running_loop().create_future()
-        await self.post(target, attributes, {"id": name, "port": self._port, "padding": _PADDING})
-        return cast(float, await asyncio.wait_for(arrival, _TIMEOUT_SECONDS)) - started
+        arrival = self.expect(name)
+        await self.post(target, attributes, {"id": name, "port": self.port, "padding": PADDING})
+        return await asyncio.wait_for(arrival, _TIMEOUT_SECONDS) - started
 
     async def measure_latencies(
         self, target: Target, attributes: Mapping[str, str], *, events: int, senders: int
@@ -100,6 +108,19 @@ class Sender(asyncio.DatagramProtocol):
             "latency_ms": percentiles(latencies),
             "cpu_ms": {role: round(max(0.0, used[role]) / events * 1000, 3) for role in used},
         }
+
+    async def measure_total_cpu(self, target: Target, *, events: int, senders: int) -> dict[str, float]:
+        """Return the milliseconds of CPU time per event by role, for equal numbers of events of each kind."""
+        kinds = (NAMED, SUBSCRIBED, THROUGH_API)
+
+        async def send(count: int) -> dict[str, float]:
+            for attributes in kinds:
+                await self.measure_latencies(target, attributes, events=count, senders=senders)
+            await asyncio.sleep(_SETTLE_SECONDS)
+            return target.cpu_seconds()
+
+        before, after = await send(100), await send(events)
+        return {role: (after[role] - before[role]) / (len(kinds) * events) * 1000 for role in after}
 
 
 async def repeat(work: Callable[[], Any], times: int, workers: int) -> list[Any]:

@@ -22,14 +22,22 @@ from components.manifests import consumer
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
 from kn_common.ports import reserve_port
 from local.client import TRIGGERS, Client
-from local.processes import ROOT, SERVICE, Session
+from local.processes import PLATFORM, ROOT, SERVICE, Session
 from local.settings import service_environment
 from tests.rabbitmq.conftest import ARGS, Operator, Rabbit
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.waiting import eventually
 
+BASELINE: Final = "120b5d4d"
+"""The commit of release 0.2.0."""
+PREVIOUS_RELEASE: Final = "e7e5563e"
 _START_SECONDS: Final = 60
 _NEW_STACK: Final = DeliverySettings(parser_start_reply=False)
+_REPLAY_VARIABLES: Final = {
+    "DLQ_NAME": ARGS.dead_letter_queue,
+    "TARGET_QUEUE": ARGS.events_queue,
+    "REPLAY_INTERVAL_SECONDS": str(_NEW_STACK.dead_letter_replay_seconds),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,25 +51,26 @@ class Setup:
     """URL of the pod that receives the events of all functions. There is no gateway in between."""
 
     @contextmanager
-    def virtual_host(self) -> Iterator[str]:
+    def virtual_host(self, backlog_bytes: int = ARGS.backlog_bytes) -> Iterator[str]:
         """Yield a new virtual host with an environment's exchanges and queues."""
         name = f"bench-{uuid.uuid4().hex[:8]}"
         self.rabbit.call("PUT", f"vhosts/{name}", {})
         self.rabbit.call(
             "PUT", f"permissions/{name}/guest", dict.fromkeys(("configure", "write", "read"), ".*")
         )
-        Operator(self.rabbit, name, replace(ARGS, consumer=True)).declare()
+        Operator(self.rabbit, name, replace(ARGS, consumer=True, backlog_bytes=backlog_bytes)).declare()
         try:
             yield name
         finally:
             self.rabbit.call("DELETE", f"vhosts/{name}")
 
     def common_processes(self) -> dict[str, list[int]]:
-        """Return the process IDs of RabbitMQ and of the function's wrapper."""
+        """Return the process IDs of RabbitMQ, the function's wrapper, and the storage and API server."""
         descendants = psutil.Process().children(recursive=True)
         return {
             "rabbitmq": [process.pid for process in descendants if _name(process) == "beam.smp"],
             "wrapper": [process.pid for process in descendants if self._serves_function(process)],
+            "emulator": [self.session.pids[PLATFORM]],
         }
 
     def _serves_function(self, process: psutil.Process) -> bool:
@@ -109,13 +118,14 @@ async def _is_ready(http: aiohttp.ClientSession, url: str) -> bool:
 async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterator[tuple[str, int]]:
     """Yield the URL and process ID of a control plane that publishes to `broker_url`.
 
-    For this release it is the platform's own, because that one receives the invocation records.
+    It is the platform's own, because that one receives the invocation records. BASELINE has none.
     """
     session = setup.session
     assert session.addresses is not None
     variables = {"BROKER_URL": broker_url, "PARSER_START_REPLY": "false", "DRIFT_CHECKS_PER_MINUTE": "0"}
-    if root == ROOT:
-        session.service_environment = variables
+    if root.name != BASELINE:
+        # Without PYTHONSAFEPATH, Python would import the release in the working directory.
+        session.service_environment = variables | {"PYTHONPATH": str(root), "PYTHONSAFEPATH": "1"}
         await session.restart_service()
         yield session.addresses.service, session.pids[SERVICE]
         return
@@ -127,18 +137,25 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
 
 @asynccontextmanager
 async def amqp_path(
-    setup: Setup, *, root: Path = ROOT, replicas: int = 1, tls: bool = True
+    setup: Setup, *, root: Path = ROOT, replicas: int = 1, tls: bool = True, backlog_bytes: int = 0
 ) -> AsyncIterator[Target]:
-    """Run the control plane and the consumers of the release in `root`, as a new stack configures them."""
+    """Run the control plane and the consumers of the release in `root`, as a new stack configures them.
+
+    With `backlog_bytes`, backlogs have that size, and the dead-letter service replays what overflows.
+    """
     async with AsyncExitStack() as stack:
         ports = [stack.enter_context(reserve_port()) for _ in range(replicas)]
         urls = [f"http://127.0.0.1:{port}" for port in ports]
-        vhost = stack.enter_context(setup.virtual_host())
+        vhost = stack.enter_context(setup.virtual_host(backlog_bytes or ARGS.backlog_bytes))
         service_url, service = await stack.enter_async_context(_run_service(setup, root, urls[0]))
-        variables = _consumer_variables(setup, vhost, service_url, is_baseline=root != ROOT)
+        variables = _consumer_variables(setup, vhost, service_url, is_baseline=root.name == BASELINE)
         if not tls:
             variables["RABBITMQ_URL"] = f"amqp://{setup.rabbit.host}:{setup.rabbit.amqp_port}/{vhost}"
             del variables["RABBITMQ_CA_FILE"]
+        if backlog_bytes:
+            variables["BACKLOG_BYTES"] = str(backlog_bytes)
+            replay = variables | _REPLAY_VARIABLES | {"PORT": str(stack.enter_context(reserve_port()))}
+            await stack.enter_async_context(_run(setup, root, "service.dead_letters", replay))
         consumers = [
             await stack.enter_async_context(
                 _run(setup, root, "service.consumer", variables | {"PORT": str(port)})
@@ -202,9 +219,9 @@ async def triggers_path(setup: Setup) -> AsyncIterator[Target]:
             )
 
 
-def export_release(commit: str, folder: Path) -> Path:
-    """Write the files of an earlier release to a new folder, and return it."""
-    folder.mkdir()
+def export_release(commit: str, parent: Path) -> Path:
+    """Write the files of an earlier release to a new folder that is named after it, and return the folder."""
+    (folder := parent / commit).mkdir()
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
     subprocess.run(["tar", "x"], cwd=folder, input=archive.stdout, check=True)
     return folder
