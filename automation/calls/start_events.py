@@ -14,7 +14,7 @@ from automation.events import event_rules
 from automation.events.encoding import to_binary_headers, to_structured_body
 from automation.events.http_binding import STRUCTURED, media_type
 from automation.events.json_members import read_members, replace_members
-from automation.events.model import FunctionId, derive_event_id
+from automation.events.model import FunctionId, JsonText, derive_event_id
 from automation.events.size_limits import MAX_DATA_BYTES, MAX_EMBEDDED_DATA_BYTES, MAX_EVENT_BYTES
 from automation.outbox.cloudevents import Message
 from components.manifests.function import START_EVENT, start_source
@@ -103,7 +103,8 @@ def event_content(event: DeadLetter) -> dict[str, Any]:
     start event.
     """
     if not event.structured:
-        data = {"data_base64": base64.b64encode(event.body).decode()} if event.body else {}
+        # Base64 needs no escaping, and the JSON encoder would block every thread while it checks that.
+        data = {"data_base64": JsonText(b'"%b"' % base64.b64encode(event.body))} if event.body else {}
         return {"datacontenttype": event.content_type or _JSON, **data}
     members = read_members(event.body)
     fields = {name: members[name] for name in event_rules.DATA_FIELDS if members.get(name, _NULL) != _NULL}
