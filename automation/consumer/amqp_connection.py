@@ -7,6 +7,7 @@ handles frames in the transport's callback, and writes once per iteration of the
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple, cast
@@ -57,8 +58,6 @@ class Fetched(NamedTuple):
 
     tag: int
     message: Message
-    remaining: int
-    """The number of messages that are still in the queue."""
 
 
 class _Publication(NamedTuple):
@@ -81,8 +80,8 @@ class AmqpConnection(asyncio.Protocol):
         self._received = b""
         self._unsent: list[bytes] = []
         self._is_flushing = False
-        self._responses: asyncio.Queue[Any] = asyncio.Queue()
-        self._method_lock = asyncio.Lock()
+        self._calls: deque[asyncio.Future[Any]] = deque()
+        """RabbitMQ responds to a channel's methods in order, so several can be in progress."""
         self._consumers: dict[bytes, OnMessage] = {}
         self._unconfirmed: dict[int, _Publication] = {}
         self._published = 0
@@ -125,19 +124,23 @@ class AmqpConnection(asyncio.Protocol):
 
     async def call(self, method: base.Frame | header.ProtocolHeader, channel: int = frames.CHANNEL) -> Any:
         """Send a method, and return RabbitMQ's response."""
-        async with self._method_lock:
-            self._require_open()
-            self._send(method, channel)
-            try:
-                async with asyncio.timeout(_METHOD_TIMEOUT_SECONDS):
-                    response = await self._responses.get()
-            except BaseException:
-                # A late response would be taken for that of the next method.
-                self.abort(f"no response to {method.name}")
-                raise
-            if response is None:
-                raise ConnectionError(self.closed.result())
-            return response
+        self._require_open()
+        self._send(method, channel)
+        self._calls.append(call := self._loop.create_future())
+        try:
+            async with asyncio.timeout(_METHOD_TIMEOUT_SECONDS):
+                response = await call
+        except TimeoutError:
+            self.abort(f"no response to {method.name}")
+            raise
+        if response is None:
+            raise ConnectionError(self.closed.result())
+        return response
+
+    @property
+    def calls_in_progress(self) -> int:
+        """The number of methods that wait for their response."""
+        return len(self._calls)
 
     async def consume(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
         """Start consuming a queue. Do not call it concurrently."""
@@ -210,7 +213,8 @@ class AmqpConnection(asyncio.Protocol):
             return
         self.closed.set_result(reason)
         self._transport.abort()
-        self._responses.put_nowait(None)
+        while self._calls:
+            self._respond(None)
         self._settle(list(self._unconfirmed), ConnectionError, reason)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -260,10 +264,14 @@ class AmqpConnection(asyncio.Protocol):
             self.alarm = ""
             logger.info("RabbitMQ's alarm has ended")
         else:
-            self._responses.put_nowait(method)
+            self._respond(method)
+
+    def _respond(self, response: Any) -> None:
+        if self._calls and not (call := self._calls.popleft()).done():
+            call.set_result(response)
 
     def _on_get(self, method: Any, message: Message) -> None:
-        self._responses.put_nowait(Fetched(method.delivery_tag, message, method.message_count))
+        self._respond(Fetched(method.delivery_tag, message))
 
     def _on_return(self, exchange: str, routing_key: str) -> None:
         """A returned message has no number, so all publications on its route fail."""

@@ -17,8 +17,6 @@ from components.manifests.trigger import MAX_PARALLELISM
 
 _MEMORY_POLL_SECONDS: Final = 0.02
 _LEADER_POLL_SECONDS: Final = 0.5
-_READERS_PER_BACKLOG: Final = 3
-"""Each read waits for RabbitMQ's disk, so one reader could not keep a fast function busy."""
 
 logger = logging.getLogger(__name__)
 
@@ -33,30 +31,30 @@ class BacklogReaders:
         self._deliveries = deliveries
         self._tasks = tasks
         self._is_leader = is_leader
-        self._readers: dict[tuple[str, int], asyncio.Task[None]] = {}
+        self._readers: dict[str, asyncio.Task[None]] = {}
+        self._fetches: set[asyncio.Task[None]] = set()
         self._is_stopped = False
 
     def wake(self) -> None:
         """Start reading the backlogs that have events."""
         for name, backlog in self._replica.backlogs.by_name.items():
-            for key in ((name, number) for number in range(min(backlog.events, _READERS_PER_BACKLOG))):
-                if key not in self._readers and not self._is_stopped:
-                    self._readers[key] = asyncio.create_task(self._read_until_empty(key, backlog.subscriber))
+            if backlog.events and name not in self._readers and not self._is_stopped:
+                self._readers[name] = asyncio.create_task(self._read_until_empty(backlog.subscriber))
 
     def stop(self) -> None:
-        """Take no further events. Cancelling a read would close the connection of running deliveries."""
+        """Take no further events."""
         self._is_stopped = True
 
     def close(self) -> None:
         """End the readers."""
-        for reader in self._readers.values():
-            reader.cancel()
+        for task in (*self._readers.values(), *self._fetches):
+            task.cancel()
 
     def _find(self, subscriber: Subscriber) -> Backlog | None:
         backlog = self._replica.backlogs.by_name.get(subscriber.name)
         return backlog if backlog and backlog.events and not self._is_stopped else None
 
-    async def _read_until_empty(self, key: tuple[str, int], subscriber: Subscriber) -> None:
+    async def _read_until_empty(self, subscriber: Subscriber) -> None:
         slots, routes = self._deliveries.slots, self._replica.config.routes
         try:
             while self._find(subscriber):
@@ -70,41 +68,39 @@ class BacklogReaders:
                 await slots.acquire(subscriber.name, limit)
                 await self._start_next(subscriber)
         finally:
-            del self._readers[key]
+            del self._readers[subscriber.name]
 
     async def _start_next(self, subscriber: Subscriber) -> None:
-        """Use an acquired slot for the next event, or release it."""
-        deliveries, received = self._deliveries, None
+        """Use an acquired slot for the next event, or release it. Many reads can be in progress."""
+        while backlog := self._find(subscriber):
+            if self._deliveries.memory.has_room(subscriber, backlog.largest_bytes):
+                backlog.events -= 1
+                self._deliveries.memory.acquire(subscriber, backlog.largest_bytes)
+                task = asyncio.create_task(self._fetch(subscriber, backlog.largest_bytes))
+                self._fetches.add(task)
+                task.add_done_callback(self._fetches.discard)
+                return
+            await asyncio.sleep(_MEMORY_POLL_SECONDS)
+        self._deliveries.slots.release(subscriber.name)
+
+    async def _fetch(self, subscriber: Subscriber, reserved_bytes: int) -> None:
+        queue, fetched = self._replica.queues.backlog(subscriber.name), None
         try:
-            while backlog := self._find(subscriber):
-                if deliveries.memory.has_room(subscriber, backlog.largest_bytes):
-                    received = await self._fetch(backlog)
-                    break
-                await asyncio.sleep(_MEMORY_POLL_SECONDS)
+            connection = await self._replica.connections.select()
+            fetched = await connection.get(queue)
         except OSError as error:
-            logger.warning("failed to read the backlog of %s; will retry: %r", subscriber.key, error)
+            logger.warning("failed to read the backlog of %s; will retry: %s", subscriber.key, repr(error))
             await asyncio.sleep(self._replica.config.first_wait_seconds)
         finally:
-            if not received:
-                deliveries.slots.release(subscriber.name)
-        if received:
-            deliveries.memory.acquire(subscriber, len(received.message.body))
-            self._tasks.start(received, self._deliver(received, subscriber))
-
-    async def _fetch(self, backlog: Backlog) -> Received | None:
-        subscriber, reserved_bytes = backlog.subscriber, backlog.largest_bytes
-        queue = self._replica.queues.backlog(subscriber.name)
-        backlog.events -= 1
-        self._deliveries.memory.acquire(subscriber, reserved_bytes)
-        try:
-            async with self._replica.connections.borrow() as connection:
-                fetched = await connection.get(queue)
-        finally:
             self._deliveries.memory.release(subscriber, reserved_bytes)
-        if not fetched:
-            backlog.events = 0
-            return None
-        return Received(connection, queue, fetched.tag, fetched.message)
+        if fetched:
+            received = Received(connection, queue, fetched.tag, fetched.message)
+            self._deliveries.memory.acquire(subscriber, len(received.message.body))
+            self._tasks.start(received, self._deliver(received, subscriber))
+            return
+        if backlog := self._find(subscriber):
+            backlog.events = 0  # The leader's next measurement corrects it if events are left.
+        self._deliveries.slots.release(subscriber.name)
 
     async def _deliver(self, received: Received, subscriber: Subscriber) -> None:
         deliveries, target = self._deliveries, None

@@ -1,8 +1,6 @@
 """Connections for reading and managing backlog queues."""
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator
 from typing import Final
 
 from automation.consumer.amqp_connection import AmqpConnection
@@ -17,20 +15,27 @@ class ConnectionPool:
 
     def __init__(self, server: Server) -> None:
         self._server = server
-        self._slots = asyncio.Semaphore(_CONNECTIONS)
-        self._idle: list[AmqpConnection] = []
+        self._connections: list[AmqpConnection] = []
+        self._opening: asyncio.Task[AmqpConnection] | None = None
 
-    @contextlib.asynccontextmanager
-    async def borrow(self) -> AsyncIterator[AmqpConnection]:
-        """Lend a connection for requests. Its messages can be acknowledged afterwards. Raises OSError."""
-        async with self._slots:
-            self._idle = [connection for connection in self._idle if not connection.closed.done()]
-            connection = self._idle.pop() if self._idle else await AmqpConnection.open(self._server)
-            try:
-                yield connection
-            finally:
-                self._idle.append(connection)
+    async def select(self) -> AmqpConnection:
+        """Return the least busy connection. Raises OSError."""
+        self._connections = [connection for connection in self._connections if not connection.closed.done()]
+        best = min(self._connections, key=lambda connection: connection.calls_in_progress, default=None)
+        is_opening = self._opening is not None and not self._opening.done()
+        if best and (is_opening or not best.calls_in_progress or len(self._connections) >= _CONNECTIONS):
+            return best
+        if self._opening is None or not is_opening:
+            self._opening = asyncio.create_task(self._open())
+        return await asyncio.shield(self._opening)
 
     async def close(self) -> None:
-        """Close the connections that are not lent."""
-        await asyncio.gather(*(connection.close() for connection in self._idle))
+        """Close the connections."""
+        if self._opening:
+            self._opening.cancel()
+        await asyncio.gather(*(connection.close() for connection in self._connections))
+
+    async def _open(self) -> AmqpConnection:
+        connection = await AmqpConnection.open(self._server)
+        self._connections.append(connection)
+        return connection

@@ -170,8 +170,8 @@ class Leader:
 
     async def _observe(self, ledger: Ledger) -> None:
         backlog, queues = ledger.backlog, self._replica.queues
-        async with self._replica.connections.borrow() as connection:
-            state = await queues.declare(connection, queues.backlog(backlog.subscriber.name))
+        connection = await self._replica.connections.select()
+        state = await queues.declare(connection, queues.backlog(backlog.subscriber.name))
         limit = backlog.size_bytes + self._room_bytes(backlog.subscriber)
         limit = min(max(limit, self._min_queue_bytes), self._replica.config.backlog_bytes)
         ledger.observe(state.message_count, limit, self._replica.system.time())
@@ -204,7 +204,8 @@ class Leader:
 
         if not is_unused():
             return
-        async with self._directory_lock, self._replica.connections.borrow() as connection:
+        async with self._directory_lock:
+            connection = await self._replica.connections.select()
             name = ledger.backlog.subscriber.name
             queue = self._replica.queues.backlog(name)
             if fetched := await connection.get(queue):  # Unlike its length, this does not fail silently.
@@ -247,8 +248,8 @@ class Leader:
         url = self._replica.config.routes.function_destination(function).settings_url
         has_record = (await self._settings.refresh(url)).has_record
         if has_record is False and backlog.has_record and self.is_active:
-            async with self._replica.connections.borrow() as connection:
-                purged = await connection.call(commands.Queue.Purge(queue=self._replica.queues.backlog(name)))
+            connection = await self._replica.connections.select()
+            purged = await connection.call(commands.Queue.Purge(queue=self._replica.queues.backlog(name)))
             logger.info("discarded %d events of the deleted function %s", purged.message_count, function)
             self._replica.metrics.count_dropped(purged.message_count)
             backlog.has_record = False

@@ -69,8 +69,7 @@ class Outbox:
                 replace(message, routing_key=queue), "", mandatory=True, **options
             )
         except Unroutable as error:
-            async with self._replica.connections.borrow() as connection:
-                await self._replica.queues.declare(connection, queue)
+            await self._replica.queues.declare(await self._replica.connections.select(), queue)
             raise ConnectionError(str(error)) from error
         except QueueFull:
             return False
