@@ -9,10 +9,10 @@ from typing import Any, Final, cast
 
 from automation import (
     audit_log,
+    event_admission,
     event_processor,
     pending_plan_index,
     secret_rotation,
-    temporary_only,
     tenant_usage,
 )
 from automation.adapters.kubernetes.task_cursor import DRIFT
@@ -61,7 +61,6 @@ from automation.function_secrets import FunctionSecrets
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import program, replies
-from automation.functions.admission import admit, validate_build_image
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.build_queue import BuildQueue
 from automation.functions.inputs import BuildAdmitted, Observation, TrialEnded
@@ -300,8 +299,10 @@ class Automation:
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
         try:
-            temporary_only.check_event(event, self.deps)
-            with self.stages.admit(event) as (admitted, notes), self.backlogs.purge_deleted(admitted):
+            with (
+                event_admission.admit_to_stage(event, self.deps) as (admitted, notes),
+                self.backlogs.purge_deleted(admitted),
+            ):
                 return event_processor.process_event(admitted, superseded, self.deps).with_notes(notes)
         finally:
             self._invocation_states.invalidate(event.function)
@@ -383,10 +384,7 @@ class Automation:
             return await self._start_job(event)
         if isinstance(event, CustomEvent):
             return await self._signed_calls.run_once(event.meta, partial(self._publish, event))
-        if isinstance(event, BuildComplete):
-            event = validate_build_image(event, self.deps.settings)
-        if isinstance(event, FunctionDeploy):
-            admit(event, self.deps.settings)
+        event = event_admission.check_spec(event, self.deps.settings)
         self.periodic_tasks.start()
         chain = self.foreign_events.preview_routing(event) if isinstance(event, FunctionDeploy) else []
         reply = await self._events.submit(event)

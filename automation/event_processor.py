@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from automation import planner, public_probe
+from automation import event_admission, planner, public_probe
 from automation.builds import history, preparation
 from automation.builds.preparation import PreparedContext
 from automation.compat import replicas
@@ -38,7 +38,6 @@ from automation.function_stacks import applied_settings, records
 from automation.function_stacks.records import Record
 from automation.functions import (
     access,
-    admission,
     approval_policy,
     build_transitions,
     public_access,
@@ -120,8 +119,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         with deps.tracer.span("read stack"):
             record = _read_record(event, deps)
         before = _current_state(record, now)
-        if before.function.is_renamed:
-            event = _admit_renamed(replace(event, function=before.function), record, deps)
+        event = event_admission.check_with_state(event, before, deps, has_record=record.is_known)
         is_new, pending_approval = not before.has_handled(meta), before.parked
         request = EventInput(event=event, superseded=superseded)
         if is_new:
@@ -304,15 +302,6 @@ def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
     return record
 
 
-def _admit_renamed(event: FunctionEvent, record: Record, deps: Dependencies) -> FunctionEvent:
-    """Repeat the admission, which has accepted image tags of both possible names. Raises PlatformError."""
-    if not record.is_known:
-        replicas.require_fallback_name_support(deps.services)
-    if isinstance(event, FunctionDeploy):
-        admission.admit(event, deps.settings)
-    return admission.validate_build_image(event, deps.settings) if isinstance(event, BuildComplete) else event
-
-
 def _enrich_request(
     state: FunctionState, request: EventInput, deps: Dependencies
 ) -> tuple[FunctionState, EventInput]:
@@ -322,15 +311,8 @@ def _enrich_request(
     """
     event, settings, pending_approval = request.event, deps.settings, state.parked
     meta = event.meta
-    if isinstance(event, BuildComplete | BuildFailed):
-        admission.require_verified_result(event, settings)
     if isinstance(event, BuildFailed):
         event = _with_pod_events(event, deps.builds)
-    if isinstance(event, FunctionDeploy) and not meta.dry_run:
-        replicas.require_spec_support(event, deps.services)
-    if isinstance(event, FunctionDeploy) and (variables := admission.list_secret_variables(event)):
-        secrets = (variable.secret for variable in variables)
-        deps.secret_owners.require_for_tenant(event.function.third_party_id, secrets, dry_run=meta.dry_run)
     if isinstance(event, FunctionRollback):
         event = _rebuild_if_image_missing(event, state, deps.images)
     if deps.gates.rules_for(state.function):

@@ -175,7 +175,7 @@ class CloudEventHandler:
                 # Later steps, including the build's Job, are children of this span.
                 context.traceparent = span.traceparent
                 span.set_attributes(_span_attributes(incoming, context))
-            event = self._admit(incoming, context, is_replay=again)
+            event = self._authorize(incoming, context, is_replay=again)
             reply = await self._dispatch(event)
             if not context.reads:
                 reply = replies.redact(reply)
@@ -189,7 +189,7 @@ class CloudEventHandler:
         if self._running:
             await asyncio.wait(self._running, timeout=timeout_seconds)
 
-    def _admit(self, incoming: IncomingEvent, context: RequestContext, *, is_replay: bool) -> Event:
+    def _authorize(self, incoming: IncomingEvent, context: RequestContext, *, is_replay: bool) -> Event:
         """Return the event if it is valid, authorized and within the rate limits. Raises PlatformError."""
         if isinstance(incoming.event, InvalidEvent):
             raise incoming.event

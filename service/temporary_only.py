@@ -1,12 +1,12 @@
 """Keeps a token that is limited to temporary stages from changing a permanent stage through a route.
 
-`automation.temporary_only` checks its events.
+`automation.event_admission` checks its events.
 """
 
 from starlette.requests import Request
 
 from automation.app import Automation
-from automation.temporary_only import check_stage
+from automation.event_admission import require_temporary_stage
 from service.route_policy import RoutePolicy
 from service.routing import Admit, Recheck
 
@@ -31,4 +31,4 @@ def protect_permanent_stages(authenticate: Admit, automation: Automation) -> Adm
 
 async def require_temporary(automation: Automation, tenant_id: str) -> None:
     """Reject a limited token's change of a permanent stage. Raises PlatformError."""
-    check_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))
+    require_temporary_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))

@@ -1,31 +1,25 @@
-"""Admits changes to stages, and deletes stages on request or when they expire.
+"""Lists stages, and deletes them on request or when they expire.
 
 An expired stage keeps its expiry for `RETENTION`. During that time, it accepts only a deployment with a new
 time to live, and anything else that appears in it is deleted. So neither a deployment that was already in
-progress nor a rollback can turn it into a permanent stage.
+progress nor a rollback can turn it into a permanent stage. `automation.event_admission` rejects such events.
 """
 
 import asyncio
 import contextlib
 import datetime
 import logging
-from collections.abc import Awaitable, Callable, Collection, Iterator
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
 from automation.calls import delayed_events
 from automation.dependencies import Dependencies
-from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
-from automation.events.configuration import Configuration
+from automation.errors import PlatformError, StackBusy
 from automation.events.model import (
-    BuildRequest,
     EventMeta,
-    FunctionDeploy,
-    FunctionEvent,
     FunctionId,
-    FunctionRollback,
     Reply,
     Sender,
     ServiceDelete,
@@ -36,7 +30,7 @@ from automation.requesters import requester
 from automation.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
 from automation.threads import BoundedExecutor
-from components import naming, stages
+from components import naming
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval between checks for expired stages."""
@@ -53,7 +47,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class StageManager:
-    """Call coroutines from one event loop, and `admit` from any thread. Methods raise PlatformError."""
+    """Call its coroutines from one event loop. They raise PlatformError."""
 
     def __init__(
         self,
@@ -76,39 +70,6 @@ class StageManager:
         """Return the stages in a scope, by tenant ID."""
         found, now = await self._read_stages(scope), self._deps.clock()
         return {tenant_id: stage for tenant_id, stage in found.items() if stage.exists(now)}
-
-    @contextlib.contextmanager
-    def admit(self, event: FunctionEvent) -> Iterator[tuple[FunctionEvent, list[str]]]:
-        """Yield the event to process, and notes for its reply.
-
-        The event's time to live applies unless the block rejects the event.
-        """
-        if not (event.function.stage and isinstance(event, BuildRequest | FunctionRollback)):
-            yield event, []
-            return
-        tenant_id, now = event.function.third_party_id, self._deps.clock()
-        ttl_seconds = event.ttl_seconds if isinstance(event, FunctionDeploy) else None
-        expiry, notes = self._expiries.read(tenant_id), []
-        self._require_open(tenant_id, expiry, now, has_ttl=ttl_seconds is not None)
-        if (expiry or ttl_seconds) and isinstance(event, FunctionDeploy) and event.configuration.schedules:
-            names = ", ".join(schedule.name for schedule in event.configuration.schedules)
-            notes.append(f"a temporary stage runs no schedules; skipped: {names}")
-            event = _without_schedules(event)
-        if ttl_seconds is None or event.meta.dry_run:
-            yield event, notes
-            return
-        # The expiry is written first, so that a crash cannot leave a function in a stage without one.
-        added = self._expiries.add(tenant_id, now + datetime.timedelta(seconds=ttl_seconds))
-        try:
-            yield event, notes
-        except DependencyUnavailable:  # The change may still take effect.
-            raise
-        except PlatformError:
-            with contextlib.suppress(DependencyUnavailable):  # The stage then expires by itself.
-                self._withdraw_expiry(tenant_id, added)
-            raise
-        if expiry:
-            self._expiries.remove(expiry)
 
     async def delete(self, tenant_id: str, sender: Sender | None) -> list[FunctionId]:
         """Delete a stage's functions and Secrets. Return the functions that remain until an approval."""
@@ -145,33 +106,6 @@ class StageManager:
     def close(self) -> None:
         """Release threads."""
         self._threads.close()
-
-    def _require_open(
-        self, tenant_id: str, expiry: Expiry | None, now: datetime.datetime, *, has_ttl: bool
-    ) -> None:
-        """Raise PlatformError unless the stage accepts a deployment or a rollback."""
-        name = stages.stage_of(tenant_id)
-        if not has_ttl:
-            if expiry and expiry.at <= now:
-                raise InvalidEvent(
-                    f"the temporary stage {name} ended at {expiry.at.isoformat()}; to create it again, "
-                    "deploy with a time to live, such as --ttl 3d"
-                )
-        elif expiry is None or expiry.at <= now:
-            stage = self._read_stages_now(tenant_id).get(tenant_id, Stage())
-            if stage.functions and stage.expires_at is None:
-                raise InvalidEvent(
-                    f"stage {name} is permanent, and a time to live would delete its functions; deploy "
-                    "without --ttl, or choose another stage"
-                )
-            if stage.functions and stage.has_expired(now):
-                raise StackBusy(f"stage {name} has expired and is being deleted; retry in a minute")
-
-    def _withdraw_expiry(self, tenant_id: str, added: Expiry) -> None:
-        """Remove the expiry of a rejected deployment, unless that would make a function permanent."""
-        stage = self._read_stages_now(tenant_id).get(tenant_id, Stage())
-        if not stage.functions or self._expiries.read(tenant_id) != added:
-            self._expiries.remove(added)
 
     async def _delete_expired(self, tenant_id: str, expiry: Expiry, now: datetime.datetime) -> bool:
         stage = await self._read_stage(tenant_id)
@@ -254,10 +188,8 @@ class StageManager:
         return (await self._read_stages(tenant_id)).get(tenant_id, Stage())
 
     async def _read_stages(self, scope: str) -> dict[str, Stage]:
-        return await self._threads.run(lambda: self._read_stages_now(scope), requester(scope))
-
-    def _read_stages_now(self, scope: str) -> dict[str, Stage]:
-        return read_stages(scope, self._deps.function_list, self._deps.objects, self._expiries)
+        read = partial(read_stages, scope, self._deps.function_list, self._deps.objects, self._expiries)
+        return await self._threads.run(read, requester(scope))
 
 
 def _next_cleanup_after(expiry: Expiry, now: datetime.datetime) -> datetime.datetime:
@@ -268,16 +200,3 @@ def _next_cleanup_after(expiry: Expiry, now: datetime.datetime) -> datetime.date
     """
     milestones = (expiry.at + delay for delay in (_SETTLING_TIME, RETENTION))
     return min([now + (now - expiry.at), *(time for time in milestones if time > now)])
-
-
-def _without_schedules(event: FunctionDeploy) -> FunctionDeploy:
-    def remove(configuration: Configuration) -> Configuration:
-        return replace(configuration, schedules=())
-
-    layers, jobs = event.layers, event.jobs
-    return replace(
-        event,
-        configuration=remove(event.configuration),
-        layers=layers and replace(layers, file=remove(layers.file), flags=remove(layers.flags)),
-        jobs=jobs and replace(jobs, schedules=()),
-    )
