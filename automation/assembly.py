@@ -66,6 +66,7 @@ from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.renewals import RENEWAL_SECONDS, ApplyObservation
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
+from automation.resources import Resources
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs import failure_recorder
 from automation.runs.receiver import HISTORY_SECONDS
@@ -86,7 +87,7 @@ def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automa
 
 
 def assemble(deps: Dependencies) -> Automation:
-    """Return an automation with its periodic tasks. It closes `deps` when it is closed."""
+    """Return an automation with its periodic tasks. It closes `deps.resources` when it is closed."""
     automation = Automation(deps)
     automation.subscriptions.start()
     automation.periodic_tasks.tasks = tuple(_periodic_tasks(automation, deps))
@@ -117,44 +118,48 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.builds import preparation
 
     scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
-    prometheus = settings.functions.prometheus_uri
+    prometheus, broker_uri = settings.functions.prometheus_uri, settings.delivery.broker_uri
     stacks, objects = engine_factory.create(settings), S3Objects(settings)
     loki = settings.functions.loki_uri
     pods = KubernetesFunctionLogs(settings)
     has_reports = settings.environment == "local" or not settings.triggers or settings.switching_to == AMQP
+    resources = Resources()
     return Dependencies(
+        resources=resources,
         settings=settings,
         tracer=tracer,
         wrappers=preparation.read_wrappers(settings.runtimes_folder),
         stacks=stacks,
-        store=S3Store(settings),
+        store=resources.add(S3Store(settings)),
         objects=objects,
-        images=registries.create(settings),
-        builds=KubernetesBuilds(settings),
-        build_logs=KubernetesBuildLogs(settings),
-        services=KubernetesRollouts(settings),
+        images=resources.add(registries.create(settings)),
+        builds=resources.add(KubernetesBuilds(settings)),
+        build_logs=resources.add(KubernetesBuildLogs(settings)),
+        services=resources.add(KubernetesRollouts(settings)),
         pod_logs=pods,
         pod_lifetimes=pods.lifetimes,
-        jobs=KubernetesJobRuns(settings),
-        turns=lambda task: KubernetesTaskCursor(settings, task),
+        jobs=resources.add(KubernetesJobRuns(settings)),
+        task_cursor=lambda task: resources.add(KubernetesTaskCursor(settings, task)),
         subscriptions=KubernetesSubscriptions(settings),
         functions=HttpFunctions(settings),
         broker=event_sinks.create_trigger_sink(settings),
         outbox=event_sinks.create_outbox(settings) if settings.outbox_kinds else None,
         scheduler=SchedulerCallbacks(scheduler) if scheduler else None,
-        dead_letters=HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES)
+        dead_letters=resources.add(HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES))
         if dead_letter_url
         else None,
-        delivery_reports=HttpDeliveryReports(settings.delivery.broker_uri) if has_reports else None,
-        topology=None if settings.environment == "local" else KubernetesTopology(settings),
-        call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
-        calls=_create_statistics_source(settings),
-        collected_logs=Loki(settings, lambda function: FunctionNames(stacks, objects).read(function).state)
+        delivery_reports=resources.add(HttpDeliveryReports(broker_uri)) if has_reports else None,
+        topology=resources.add(None if settings.environment == "local" else KubernetesTopology(settings)),
+        call_counts=resources.add(PrometheusCalls(prometheus, settings.namespace) if prometheus else None),
+        calls=resources.add(_create_statistics_source(settings)),
+        collected_logs=resources.add(
+            Loki(settings, lambda function: FunctionNames(stacks, objects).read(function).state)
+        )
         if loki
         else None,
-        token_storage=KubernetesTokenStorage(settings),
-        secret_storage=KubernetesSecretStorage(settings),
-        workloads=KubernetesWorkloads(settings),
+        token_storage=resources.add(KubernetesTokenStorage(settings)),
+        secret_storage=resources.add(KubernetesSecretStorage(settings)),
+        workloads=resources.add(KubernetesWorkloads(settings)),
         not_durable=ConditionalWriteCheck(settings).unsupported_reason,
     )
 
@@ -262,7 +267,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     cleanup = create_stack_cleanup(deps, automation.process_observation, automation.report_build)
     unreported_builds = UnreportedBuilds(
         deps.builds,
-        lambda function: automation.state(function).build,
+        lambda function: deps.state(function).build,
         clock,
         automation.report_build,
         trusts_digests=not settings.tenants.isolation,
@@ -271,8 +276,16 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system
     )
     starter = BuildStarter(deps.builds, deps.build_queue, automation.admit_build, clock)
-    cluster = deps.jobs, deps.runs, automation.state, automation.job_runs.limits, deps.quotas
-    jobs = JobRunWatcher(*cluster, deps.task_cursor(RUNS), clock)
+    jobs = JobRunWatcher(
+        cluster=deps.jobs,
+        store=deps.runs,
+        find_state=deps.state,
+        limits=deps.job_runs.limits,
+        quotas=deps.quotas,
+        cursor=deps.task_cursor(RUNS),
+        now=clock,
+    )
+    rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
     trials = create_replay_test_watcher(deps, automation.end_trial)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
@@ -315,17 +328,15 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask(
             delayed_events.TASK,
-            automation.foreign_events.publish_delayed,
+            automation.custom_events.publish_delayed,
             delayed_events.IDLE_SECONDS,
             automation.delayed_events.next_interval,
         ),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
+        PeriodicTask(
+            secret_rotation.TASK, rotation.continue_changes, rotation_seconds, rotation.next_interval
+        ),
     ]
-    if deps.secret_storage:
-        rotation, seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
-        tasks.append(
-            PeriodicTask(secret_rotation.TASK, rotation.continue_changes, seconds, rotation.next_interval)
-        )
     if automation.meter:
         tasks.append(PeriodicTask("usage", automation.meter.run_once, STORE_SECONDS))
         tasks.append(PeriodicTask("expired usage", automation.meter.delete_expired, HOUR))

@@ -1,12 +1,12 @@
 """The dependencies of the automation: a client for each external system, and the stores built on them.
 
-A process has one `Dependencies`, which `assembly` creates. Only `assembly`, `app` and `event_processor`
-use it. Every other module takes the clients that it needs as arguments.
+A process has one `Dependencies`, which `assembly` creates. Only endpoints and the modules that coordinate
+many stores, such as `app` and `event_processor`, use it. Other modules take what they need as arguments.
 """
 
 import datetime
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from automation.approval_gate_tracker import ApprovalGates
@@ -53,6 +53,7 @@ from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.storage import StorageQuota
 from automation.renewals import Renewals
+from automation.resources import Resources
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
@@ -71,13 +72,6 @@ STACKS_GRACE_SECONDS: Final = 5.0
 def utc_now() -> datetime.datetime:
     """Return the operating system's time in UTC."""
     return REAL.now()
-
-
-class Closeable(Protocol):
-    """A dependency that has connections."""
-
-    def close(self) -> None:
-        """Close the connections."""
 
 
 class ServingReader(ServiceObserver, AddressReader, ReplicaLister, Protocol):
@@ -106,12 +100,16 @@ class Dependencies:
     pod_logs: PodLogs
     jobs: JobCluster
     """Jobs of runs and replay tests."""
-    turns: Callable[[str], TaskCursor]
-    """Creates the cursor that replicas share for a background task. See `task_cursor`."""
+    task_cursor: Callable[[str], TaskCursor]
+    """Creates the cursor with which replicas share a task's position and ownership."""
     subscriptions: SubscriptionSource
     """The `spec.on` subscriptions of functions."""
     functions: FunctionClient
     broker: EventSink
+    token_storage: TokenStorage
+    secret_storage: SecretStorage
+    resources: Resources = field(default_factory=Resources)
+    """What is closed at the end of a shutdown. Whoever creates a client or a thread pool adds it."""
 
     # Optional dependencies.
     outbox: Outbox | None = None
@@ -128,8 +126,6 @@ class Dependencies:
     calls: StatisticsSource | None = None
     collected_logs: CollectedLogs | None = None
     """Function logs that another system collects. None means that the control plane stores them."""
-    token_storage: TokenStorage | None = None
-    secret_storage: SecretStorage | None = None
     workloads: Workloads | None = None
     pod_lifetimes: Callable[[], PodLifetimes] | None = None
     """Starts the pod watch and returns what it has seen. None means that usage is not metered."""
@@ -143,7 +139,7 @@ class Dependencies:
         if self.clock is utc_now:
             self.clock = self.system.now
         settings, clock, objects, system = self.settings, self.clock, self.objects, self.system
-        self.archive = Archive(objects, system)
+        self.archive = self.resources.add(Archive(objects, system))
         self.build_queue = BuildQueueReader(self.builds, settings.build_limits, clock)
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
@@ -182,7 +178,6 @@ class Dependencies:
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
-        self._cursors: list[TaskCursor] = []
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
         self.stage_expiries = Expiries(objects, system)
         self.quotas = TenantQuotas(settings, reserved, self.stage_expiries, self.function_list, system)
@@ -198,37 +193,9 @@ class Dependencies:
             self.gates,
         )
         """Observers that record something about each update."""
+        # Added after the clients and so closed before them, because running updates still use them.
+        self.resources.callback(self.stacks.close, STACKS_GRACE_SECONDS)
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return a function's recorded state, which is absent if it is unknown. Raises PlatformError."""
         return self.names.read(function).state
-
-    def task_cursor(self, task: str) -> TaskCursor:
-        """Create the cursor with which replicas share a task's position and ownership."""
-        self._cursors.append(self.turns(task))
-        return self._cursors[-1]
-
-    def close(self) -> None:
-        """Close all connections. The dependencies cannot be used afterwards."""
-        self.stacks.close(STACKS_GRACE_SECONDS)
-        clients: list[Closeable | None] = [
-            self.store,
-            self.archive,
-            self.images,
-            self.builds,
-            self.build_logs,
-        ]
-        clients += [
-            self.services,
-            self.jobs,
-            self.delivery_reports,
-            self.topology,
-            self.collected_logs,
-            self.call_counts,
-            self.calls,
-            self.token_storage,
-            self.secret_storage,
-            self.workloads,
-        ]
-        for client in filter(None, (*clients, self.dead_letters, *self._cursors)):
-            client.close()

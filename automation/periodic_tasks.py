@@ -163,6 +163,11 @@ class PeriodicTasks:
             if task.name == name:
                 task.triggered.set()
 
+    def start_and_trigger(self, name: str) -> None:
+        """Like `trigger`, even if no request has started the tasks yet."""
+        self.start()
+        self.trigger(name)
+
     def trigger_from_thread(self, name: str) -> None:
         """Like `trigger`, but callable from any thread."""
         for task in self._running[:1]:

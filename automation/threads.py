@@ -9,14 +9,15 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from concurrent.futures import Future
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, Generic, ParamSpec, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
-from automation.requesters import is_operator
+from automation.requesters import is_operator, requester
 from kn_common.state_storage.system import REAL, System
 
 _Key = TypeVar("_Key", bound=Hashable)
 _T = TypeVar("_T")
+_Parameters = ParamSpec("_Parameters")
 
 
 class FairSemaphore(Generic[_Key]):
@@ -216,6 +217,12 @@ class BoundedExecutor:
     def has_room(self, tenant: str, count: int) -> bool:
         """Return whether a tenant could add this many calls."""
         return self._accepted.has_room(tenant, count)
+
+    async def call(
+        self, function: Callable[_Parameters, _T], *args: _Parameters.args, **kwargs: _Parameters.kwargs
+    ) -> _T:
+        """Call a function for the current requester. See `run`."""
+        return await self.run(lambda: function(*args, **kwargs), requester())
 
     async def run(self, call: Callable[[], _T], tenant: str) -> _T:
         """Return the call's result. Raises Saturated if too many calls wait, and any error of the call."""

@@ -14,6 +14,7 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.ports import NULL_TRACER, Tracer
+from automation.resources import Resources
 from automation.threads import FairSemaphore
 from components.stages import owner_of
 from service import durable_sdk_api, event_schemas, routing
@@ -85,16 +86,16 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         count = min(count, 1) if throttle.is_throttled(owner_of(tenant_id)) else count
         return event_quota.charge_available(tenant_id, count, leaves_room=leaves_room)
 
-    metrics, health = Metrics(lambda: automation.stats), Health(check, survives_outages=True)
+    metrics, health = Metrics(lambda: automation.event_queues.stats), Health(check, survives_outages=True)
     event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
-    throttle = Throttle()
+    throttle, clients = Throttle(), Resources()
     automation.charge_returned_events = charge_returned_events
     service = ServiceDependencies(
         settings=settings,
         automation=automation,
         cloud_events=CloudEventHandler(automation, metrics, settings, tracer, event_quota),
         event_quota=event_quota,
-        letters=DeadLetterGateway(settings.dead_letters_url, automation),
+        letters=clients.add(DeadLetterGateway(settings.dead_letters_url, automation)),
         health=health,
         metrics=metrics,
         throttle=throttle,
@@ -107,38 +108,24 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     )
     tokens = Tokens(
         settings.api_tokens_file,
-        lambda: automation.stored_tokens,
+        automation.stored_tokens,
         deploy_manages_tokens=settings.deploy_manages_tokens,
     )
     automation.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
     )
-    function_queues = HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
-    automation.function_queues = function_queues
+    automation.function_queues = clients.add(
+        HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
+    )
     read_rate = FairRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
         tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events
     )
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
-    rejected_events, environment_status = (
-        RejectedEvents(settings.refused_events_url),
-        environment.EnvironmentStatus(service),
-    )
-    deliveries = DeliveryEndpoint(service, event_authenticator, rejected_events)
-    modules = (
-        event_schemas,
-        code,
-        plans,
-        functions,
-        builds,
-        logs,
-        runs,
-        traces,
-        secrets,
-        stages,
-        tenants,
-    )
+    rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
+    environment_status = environment.EnvironmentStatus(service)
+    deliveries = clients.add(DeliveryEndpoint(service, event_authenticator, rejected_events))
     build_results = BuildResultEndpoint(service)
     endpoints = [
         *build_results.endpoints(),
@@ -147,8 +134,18 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         *PublishEndpoint(service).endpoints(),
         *RecordEndpoint(service).endpoints(),
         *health.endpoints(scrape),
-        *(endpoint for module in modules for endpoint in module.endpoints(service)),
-        *token_endpoints.endpoints(service, tokens),
+        *event_schemas.endpoints(service),
+        *code.endpoints(automation.code, settings.body_timeout_seconds),
+        *plans.endpoints(service),
+        *functions.endpoints(service),
+        *builds.endpoints(service, automation.builds, automation.provenance),
+        *logs.endpoints(service),
+        *runs.endpoints(service),
+        *traces.endpoints(service),
+        *secrets.endpoints(service, automation.secrets, automation.secret_rotation),
+        *stages.endpoints(automation.stages),
+        *tenants.endpoints(service),
+        *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
         *service.letters.endpoints(),
         *environment.endpoints(service, environment_status),
     ]
@@ -168,7 +165,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             CONTROL_PLANE_ROUTES,
             endpoints,
             protect_permanent_stages(
-                RequestAuthenticator(tokens, read_rate, sessions, identities).admit, automation
+                RequestAuthenticator(tokens, read_rate, sessions, identities).admit, automation.stages
             ),
             ports,
             throttle,
@@ -194,12 +191,11 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             await automation.close(max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
             flush_seconds = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
             await asyncio.to_thread(tracer.close, flush_seconds)
-        rejected_events.close()  # Close these last, because the final events may still use them.
-        service.letters.close()
-        function_queues.close()
-        deliveries.close()
+        clients.close()  # Close these last, because the final events may still use them.
 
-    event_middleware = Middleware(UnsubscribedEventMiddleware, automation=automation, ports=ports)
+    event_middleware = Middleware(
+        UnsubscribedEventMiddleware, custom_events=automation.custom_events, ports=ports
+    )
     app = create_application(routes, metrics, health, lifespan, event_middleware)
     app.router.redirect_slashes = False
     app.state.metrics = metrics

@@ -71,7 +71,8 @@ class BuildResultEndpoint:
             raise Saturated("too many build results from this address were rejected; retry later")
         name = request.headers.get(credential.POD_HEADER, "")
         token = request.headers.get("authorization", "").removeprefix("Bearer ")
-        pod = await self._service.automation.find_build_pod(name) if token else None
+        automation = self._service.automation
+        pod = await automation.readers.call(automation.deps.builds.find_pod, name) if token else None
         if pod is None or not credential.is_credential_of(token, pod, kaniko.FETCHER):
             raise AccessDenied(
                 f"the request does not have the credential of the build pod {format_value(name)}; only a "
@@ -90,9 +91,15 @@ class BuildResultEndpoint:
         context.is_verified_result = True
         await self._service.cloud_events.handle(result.headers.items(), result.body, context)
         try:
-            await self._service.automation.publish_build_result(event, result)
+            await self._service.automation.readers.call(self._publish, event, result)
         except PlatformError as error:
             logger.warning("failed to publish a recorded build result", extra=fields(error=error.message))
+
+    def _publish(self, event: BuildComplete | BuildFailed, result: Message) -> None:
+        """Send the Broker a result if it is recorded. The control plane would reject the copy of another."""
+        deps = self._service.automation.deps
+        if deps.state(event.function).has_handled(event.meta):
+            deps.builds.report(result)
 
 
 def _select_event_headers(headers: Mapping[str, str]) -> dict[str, str]:

@@ -167,7 +167,7 @@ class DeadLetterGateway:
         """Replace the address through which the control plane relays a delivery with the function's own."""
         if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
             with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
-                function = await self._automation.resolve(FunctionId(*relayed.groups()))
+                function = await self._automation.lookups.resolve(FunctionId(*relayed.groups()))
                 letter["error_destination"] = self._automation.deps.settings.url_of(function.name)
 
     def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:

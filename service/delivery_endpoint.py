@@ -57,7 +57,7 @@ class DeliveryEndpoint:
     async def _deliver(self, request: Request) -> Response:
         function = function_from_path(request)
         act_as(requester(function.owner))
-        function = await self._service.automation.resolve(function)
+        function = await self._service.automation.lookups.resolve(function)
         url = self._service.automation.deps.settings.url_of(function.name)
         headers = {
             name: value

@@ -18,9 +18,8 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation import large_payloads
-from automation.app import Automation
 from automation.calls import routing_decisions
-from automation.calls.custom_events import to_invocation
+from automation.calls.custom_events import CustomEventRouter, to_invocation
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.calls.start_events import TraceContext
 from automation.dead_letters.model import DeadLetter, parse_dead_letter
@@ -64,9 +63,9 @@ class UnsubscribedEventMiddleware:
     path takes a third of the time of a request that is logged and counted.
     """
 
-    def __init__(self, app: ASGIApp, *, automation: Automation, ports: Ports) -> None:
+    def __init__(self, app: ASGIApp, *, custom_events: CustomEventRouter, ports: Ports) -> None:
         self._app = app
-        self._automation = automation
+        self._custom_events = custom_events
         self._ports = ports
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -90,7 +89,7 @@ class UnsubscribedEventMiddleware:
             return False
         try:
             event_type = unquote(header_text(event_type))
-            return not self._automation.foreign_events.may_have_subscribers(event_type, holds_events=False)
+            return not self._custom_events.may_have_subscribers(event_type, holds_events=False)
         except PlatformError:
             return False
 
@@ -173,7 +172,7 @@ class EventEndpoints:
 
         The consumer asks for the routing decision instead, and publishes those events itself.
         """
-        custom_events, context = self._service.automation.foreign_events, request.state.context
+        custom_events, context = self._service.automation.custom_events, request.state.context
         body, message = await self._read_message(request)
         attributes = message.attributes
         if not custom_events.may_have_subscribers(
@@ -204,7 +203,8 @@ class EventEndpoints:
 
     async def _describe_delivery(self, request: Request) -> Response:
         """Return a function's delivery settings to the consumer."""
-        return JSONResponse(await self._service.automation.delivery_settings(function_from_path(request)))
+        lookups = self._service.automation.lookups
+        return JSONResponse(await lookups.delivery_settings(function_from_path(request)))
 
     async def _receive_start_event(self, request: Request) -> Response:
         """Return 202 once a durable run has started for an event that names its function."""
@@ -217,7 +217,7 @@ class EventEndpoints:
             )
             invocation = await large_payloads.run(len(body), to_invocation, message, meta)
             context.log.update(starts=str(invocation.function))
-            await self._service.automation.start_durable_run(invocation)
+            await self._service.automation.invoker.start_durable_run(invocation)
         return Response(status_code=202)
 
     async def _read_message(self, request: Request) -> tuple[bytes, DeadLetter]:
@@ -248,7 +248,7 @@ class EventEndpoints:
         """
         tenant, function = (request.path_params[name] for name in ("third_party_id", "parser_id"))
         address = client_address(request)
-        if not await self._service.automation.may_invoke(address, tenant):
+        if not await self._service.automation.lookups.may_invoke(address, tenant):
             raise AccessDenied(
                 f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"

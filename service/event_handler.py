@@ -200,7 +200,9 @@ class CloudEventHandler:
             event = replace(event, meta=meta)
         event = authorize_event(event, context.sender, again=is_replay)
         if context.tenant:
-            event = restrict_event(event, context.tenant, self._automation)
+            event = restrict_event(
+                event, context.tenant, self._automation.deps.settings, self._automation.subscribers
+            )
         context.describe(event)
         if context.tenant and not meta.batch:
             tenant_id = _charged_tenant(context.tenant, [event])
@@ -248,7 +250,7 @@ class CloudEventHandler:
         """Store a pending plan's event. Never raises, because another event can still approve it."""
         plan_id = str(reply.fields["plan_id"])
         try:
-            await self._automation.store_plan_event(plan_id, message)
+            await self._automation.readers.call(self._automation.deps.plans.store_event, plan_id, message)
         except PlatformError as error:
             logger.warning(
                 "failed to store the event of a plan", extra=fields(plan_id=plan_id, error=error.message)

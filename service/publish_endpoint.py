@@ -35,7 +35,7 @@ class PublishEndpoint:
         automation, function = self._service.automation, function_from_path(request)
         namespace = automation.deps.settings.namespace
         peer = Peer(client_address(request), mesh_service_account(request, namespace), "")
-        if not await automation.is_pod_of(peer, function):
+        if not await automation.lookups.is_pod_of(peer, function):
             raise AccessDenied(
                 f"{peer.address} is not a pod of {function}; only a running function can publish here, under "
                 "its own name; other clients send events to the event API"
@@ -46,6 +46,6 @@ class PublishEndpoint:
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
         self._service.event_quota.charge(function.third_party_id)
-        await automation.foreign_events.publish_checked(event)
+        await automation.custom_events.publish_checked(event)
         request.scope["minor"] = True
         return Response(status_code=202, headers=self._service.health.connection_headers)

@@ -5,13 +5,13 @@
 
 from starlette.requests import Request
 
-from automation.app import Automation
 from automation.event_admission import require_temporary_stage
+from automation.stages.manager import StageManager
 from service.route_policy import RoutePolicy
 from service.routing import Admit, Recheck
 
 
-def protect_permanent_stages(authenticate: Admit, automation: Automation) -> Admit:
+def protect_permanent_stages(authenticate: Admit, stages: StageManager) -> Admit:
     """Return a function that authenticates a request, and then checks the stage in its path."""
 
     async def admit(request: Request, policy: RoutePolicy) -> Recheck | None:
@@ -23,12 +23,12 @@ def protect_permanent_stages(authenticate: Admit, automation: Automation) -> Adm
         is_change = policy.method not in ("GET", "HEAD")
         # The route itself rejects a stage that the holder cannot access, without revealing it.
         if holder and holder.temporary_only and is_change and holder.may_access(tenant_id):
-            await require_temporary(automation, tenant_id)
+            await require_temporary(stages, tenant_id)
         return recheck
 
     return admit
 
 
-async def require_temporary(automation: Automation, tenant_id: str) -> None:
+async def require_temporary(stages: StageManager, tenant_id: str) -> None:
     """Reject a limited token's change of a permanent stage. Raises PlatformError."""
-    require_temporary_stage(tenant_id, (await automation.stages.list_stages(tenant_id)).get(tenant_id))
+    require_temporary_stage(tenant_id, (await stages.list_stages(tenant_id)).get(tenant_id))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from automation.app import Automation
+from automation.calls.subscribers import Subscribers
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
 from automation.events.model import (
     BuildCancel,
@@ -46,10 +46,12 @@ _ALLOWED_EVENTS: Final = (
 """Build results are missing because they can name any image, and responses because they can name any run."""
 
 
-def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
+def restrict_event(
+    event: Event, tenant: str, settings: AutomationSettings, subscribers: Subscribers
+) -> Event:
     """Return the event to process for a tenant's credential. Raises PlatformError."""
     if isinstance(event, CustomEvent):
-        return _restrict_custom_event(event, tenant, automation)
+        return _restrict_custom_event(event, tenant, subscribers)
     if event.function:
         require_own_function(tenant, event.function)
     if not isinstance(event, _ALLOWED_EVENTS):
@@ -58,7 +60,6 @@ def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
             "and custom events"
         )
     if isinstance(event, BuildRequest):
-        settings = automation.deps.settings
         problems = list(_find_source_problems(event, settings))
         if isinstance(event, FunctionDeploy):
             problems += tenant_images.find_problems(event.image, event.function.owner, settings)
@@ -68,7 +69,7 @@ def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
     return event
 
 
-def _restrict_custom_event(event: CustomEvent, tenant: str, automation: Automation) -> CustomEvent:
+def _restrict_custom_event(event: CustomEvent, tenant: str, subscribers: Subscribers) -> CustomEvent:
     """Return the event with the tenant set, if only that tenant's functions can receive it."""
     source = event.meta.source
     for named in (tenant_of(event.attributes), tenant_of({"source": source})):
@@ -78,7 +79,7 @@ def _restrict_custom_event(event: CustomEvent, tenant: str, automation: Automati
                 f"{tenant}; correct {TENANT_ATTRIBUTE} or source"
             )
     attributes = {**event.attributes, TENANT_ATTRIBUTE: tenant_of(event.attributes) or tenant}
-    if automation.subscribers.is_shared_source(attributes):
+    if subscribers.is_shared_source(attributes):
         raise AccessDenied(
             f"source: {format_value(source)} is shared with all tenants, but this credential is restricted "
             f"to tenant {tenant}; use another source"

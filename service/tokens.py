@@ -5,7 +5,7 @@ so a new token can be issued before the old one is removed. The file is reloaded
 """
 
 import hmac
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -28,11 +28,11 @@ class Tokens:
     def __init__(
         self,
         path: Path | None,
-        get_stored: Callable[[], StoredTokens] | None = None,
+        stored: StoredTokens | None = None,
         *,
         deploy_manages_tokens: bool = False,
     ) -> None:
-        self._get_stored = get_stored
+        self._stored = stored
         self._deploy_manages_tokens = deploy_manages_tokens
         self._lines = None if path is None else SecretLines(path, self._parse_line)
 
@@ -45,8 +45,8 @@ class Tokens:
         """Prepare the check of an Authorization header, token, session or ticket. Raises PlatformError."""
         text = credential or ""
         token_id = find_token_id(text[len(_SCHEME) :] if is_bearer(text) else text)
-        if token_id and self._get_stored and self.is_configured:
-            await self._get_stored().load(token_id)
+        if token_id and self._stored and self.is_configured:
+            await self._stored.load(token_id)
 
     def check(self, authorization: str | None, permission: str = READ) -> Holder:
         """Return the holder of an Authorization header's token. Raises Unauthorized or AccessDenied."""
@@ -94,11 +94,11 @@ class Tokens:
             raise AccessDenied(f"cannot read the token file: {error.strerror}") from error
 
     def _find_stored(self, token_id: str) -> StoredToken | None:
-        return self._get_stored().cached.get(token_id) if token_id and self._get_stored else None
+        return self._stored.cached.get(token_id) if token_id and self._stored else None
 
     def _holder_of(self, stored: StoredToken) -> Holder:
-        assert self._get_stored is not None
-        creators = self.find_creators(self._get_stored().cached)
+        assert self._stored is not None
+        creators = self.find_creators(self._stored.cached)
         if holder := creators.resolve(stored):
             return holder
         raise Unauthorized(f"invalid token: {creators.find_problem(stored)}; request a new one")

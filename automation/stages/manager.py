@@ -135,7 +135,7 @@ class StageManager:
         settings, secrets = self._deps.settings, self._deps.secret_storage
         for function in stage.deleted:
             url = urlsplit(settings.public_url_of(function.name))
-            if secrets and url.scheme == "https":  # Knative names the Secret after the host.
+            if url.scheme == "https":  # Knative names the Secret after the host.
                 await self._threads.run(
                     partial(secrets.delete_certificate, url.netloc), requester(function.owner)
                 )

@@ -128,7 +128,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def show(request: Request) -> Response:
         function = function_from_path(request)
-        description = await require_function(function, automation.describe)
+        description = await require_function(function, automation.live_status.describe)
         revision_text = request.query_params.get("revision") or str(_latest_revision(description)["revision"])
         if not revision_text.isdecimal():
             raise InvalidEvent("revision: must be a revision number")
@@ -159,7 +159,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def change(request: Request) -> Response:
         function = function_from_path(request)
         form = await console.form(request)
-        description = await require_function(function, automation.describe)
+        description = await require_function(function, automation.live_status.describe)
         submitted = {
             name.removeprefix(_FILE_FIELD_PREFIX): text
             for name, text in form.items()
@@ -202,7 +202,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             function = _parse_function_id(fields.get("name", ""))
             select_tenant(request, function.third_party_id)
-            existing = await automation.describe(function)
+            existing = await automation.live_status.describe(function)
             if existing and existing["phase"] != "deleted":
                 raise InvalidEvent(
                     f"{function} already exists; choose another name, or edit the code on the function's page"
@@ -252,7 +252,7 @@ def _revision(description: Mapping[str, Any], number: str) -> Mapping[str, Any]:
 async def _default_name_prefix(console: Console) -> str:
     """Return the first function's tenant as a name prefix, because most users have only one."""
     try:
-        functions = (await console.automation.list_functions(Query(limit=1))).functions
+        functions = (await console.automation.live_status.page(Query(limit=1))).functions
     except PlatformError:
         return ""
     return f"{functions[0]['third_party_id']}/" if functions else ""

@@ -212,7 +212,7 @@ async def _render_form(
 async def _function_names(console: Console, tenant: str) -> list[str]:
     """Return the function names to suggest. Errors are ignored, because users can type a name."""
     try:
-        page = await console.automation.list_functions(Query(third_party_id=tenant, limit=MAX_LIMIT))
+        page = await console.automation.live_status.page(Query(third_party_id=tenant, limit=MAX_LIMIT))
     except PlatformError:
         return []
     return [f"{function['third_party_id']}/{function['parser_id']}" for function in page.functions]

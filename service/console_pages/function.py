@@ -48,8 +48,8 @@ MAX_COUNTED_NEIGHBOURS: Final = 20
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = console.automation
-    logs = RecentLines(automation)
+    automation, describe = console.automation, console.automation.live_status.describe
+    logs = RecentLines(automation.function_logs)
 
     async def function(request: Request) -> Response:
         function_id, text = (
@@ -57,7 +57,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             request.query_params.get("log", "").strip()[:MAX_LOG_TEXT],
         )
         access, is_day = DataAccess.for_request(automation, request), "day" in request.query_params
-        description = await access.description(await require_function(function_id, automation.describe))
+        description = await access.description(await require_function(function_id, describe))
         status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
             access.status(description),
             (day_chart if is_day else hour_chart)(automation, function_id, description),
@@ -83,7 +83,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             failures_instead=runs_error,
             conditions=status.conditions,
             backlog=status.backlog,
-            lines=await lines_at(automation, description, location) if location else (),
+            lines=await lines_at(automation.code, description, location) if location else (),
             settings=list(describe_settings(description["configuration"], secret_name_of(function_id))),
         )
 
@@ -94,7 +94,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def trial(request: Request) -> Response:
         function_id = function_from_path(request)
-        description = await require_function(function_id, automation.describe)
+        description = await require_function(function_id, describe)
         blocked = status_of(description).first(Reason.TRIED)
         return console.page(
             request,
@@ -105,7 +105,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
 
     async def build(request: Request) -> Response:
-        record = await get_requested_build(automation, request, preview=True)
+        record = await get_requested_build(automation.builds, request, preview=True)
         return console.page(request, "build", build=record)
 
     return [
@@ -129,7 +129,7 @@ class EventChain:
 async def load_event_chain(automation: Automation, function: FunctionId) -> EventChain | None:
     """Return a function's upstream and downstream functions, or None if there are none or on error."""
     try:
-        before, after = automation.foreign_events.connections(function)
+        before, after = automation.custom_events.connections(function)
     except PlatformError:
         return None
     if not before and not after:
@@ -143,7 +143,7 @@ async def load_event_chain(automation: Automation, function: FunctionId) -> Even
 
 async def _invocation_count(automation: Automation, function: FunctionId) -> str:
     try:
-        history = await automation.calls.of(await automation.resolve(function))
+        history = await automation.calls.of(await automation.lookups.resolve(function))
     except PlatformError:
         return ""
     return format_count(_sum(history.calls))
@@ -168,7 +168,7 @@ async def hour_chart(
 ) -> ChartPanel:
     """Return a function's chart of the last hour, or the reason why there is none. Never raises."""
     try:
-        history = await automation.calls.of(await automation.resolve(function))
+        history = await automation.calls.of(await automation.lookups.resolve(function))
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
@@ -197,7 +197,7 @@ async def day_chart(
 ) -> ChartPanel:
     """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
-        name = (await automation.resolve(function)).name
+        name = (await automation.lookups.resolve(function)).name
         hourly = (await automation.calls.day()).functions.get(name)
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")

@@ -119,7 +119,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def read(query: Query) -> Sequence[Mapping[str, Any]]:
         summaries: list[Mapping[str, Any]] = []
         while len(summaries) < MAX_FUNCTIONS:
-            page = await automation.list_functions(query)
+            page = await automation.live_status.page(query)
             summaries += page.functions
             if not page.after:
                 break

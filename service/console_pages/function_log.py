@@ -6,11 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from automation.app import Automation
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine, parse_message
-from automation.logs.queries import Query
+from automation.logs.queries import FunctionLogs, Query
 from automation.runs.record import run_id
 from service.console_pages.responses import SharedQuery
 from service.data_access import DataAccess
@@ -54,8 +53,8 @@ class LogPanel:
 class RecentLines:
     """Reads and caches functions' logs. Not thread-safe."""
 
-    def __init__(self, automation: Automation) -> None:
-        self._automation = automation
+    def __init__(self, logs: FunctionLogs) -> None:
+        self._logs = logs
         self._cache: dict[FunctionId, list[PodLine]] = {}
         self._reading = SharedQuery(self._read)
 
@@ -81,7 +80,7 @@ class RecentLines:
         """
         cached = self._cache.pop(function, [])
         query = Query(after=cached[-1].at - _MAX_LOG_DELAY) if cached else Query(tail=MAX_CACHED_LINES)
-        log = self._automation.function_logs.open(function, query)
+        log = self._logs.open(function, query)
         new_lines, complete, deadline = list[PodLine](), False, time.monotonic() + _READ_TIMEOUT_SECONDS
         unread = ""
         try:

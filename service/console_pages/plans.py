@@ -20,11 +20,12 @@ PLAN_PATH: Final = "/console/plans/{plan_id}"
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
     automation = console.automation
+    readers, index = automation.readers, automation.deps.plans
 
     async def list_pending(request: Request) -> Response:
         parameters = without_empty(request.query_params)
         query = plans.parse_query(request, parameters)
-        page = await automation.list_plans(query)
+        page = await readers.call(index.page, query)
         return console.page(
             request,
             "plans",
@@ -38,10 +39,10 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         plan_id = await plans.resolve_plan_id(automation, request)
         change = await plans.find_secret_change(automation, plan_id)
-        matches = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
+        matches = (await readers.call(index.page, Query(plan_id=plan_id, limit=1))).plans
         if not matches:
             raise NotFound(
-                await automation.plan_end_reason(plan_id)
+                await readers.call(index.end_reason, plan_id)
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
         plan: dict[str, Any] | None

@@ -76,7 +76,7 @@ RETRY_CONCURRENCY: Final = 4
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = console.automation
+    automation, describe = console.automation, console.automation.live_status.describe
 
     async def list_runs(request: Request) -> Response:
         function, parameters = (
@@ -109,7 +109,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         request: Request, record: Run, error: PlatformError | None = None, error_title: str = ""
     ) -> Response:
         run = await run_details(automation, record)
-        description = await automation.describe(record.function) or {"revisions": [], "revision": None}
+        description = await describe(record.function) or {"revisions": [], "revision": None}
         numbers = [revision["revision"] for revision in description["revisions"]]
         is_durable = record.kind == DURABLE
         return console.page(
@@ -153,7 +153,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "same": next(
                 (candidate for candidate in group_failures(runs) if candidate.kind == group.kind), group
             ),
-            "lines": await failed_lines(automation, run),
+            "lines": await failed_lines(automation.code, run),
             "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(automation, record),
         }
 
@@ -163,14 +163,14 @@ def endpoints(console: Console) -> list[Endpoint]:
         failed = [step for step in run["steps"] if step["state"] == FAILED and step["parent"] is None]
         failed_step = failed[-1] if failed and run["state"] == FAILED else None
         relevant_step = callback or failed_step
-        lines = await step_lines(automation, run, relevant_step["name"] or "") if relevant_step else ()
+        lines = await step_lines(automation.code, run, relevant_step["name"] or "") if relevant_step else ()
         return {
             "run": run,
             "message": message_of(run),
             "steps": tree(run["steps"]),
             "times": Timeline(run, datetime.datetime.now(datetime.UTC)),
             "failed": failed_step,
-            "lines": lines or await failed_lines(automation, run),
+            "lines": lines or await failed_lines(automation.code, run),
             "others": [other for other in runs if other["kind"] == DURABLE and other["id"] != record.id][
                 :MAX_RECENT_RUNS
             ],
@@ -207,7 +207,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def confirm_all(request: Request) -> Response:
         function, like = function_from_path(request), request.query_params.get("like", "")
         description, counted_at = (
-            await require_function(function, automation.describe),
+            await require_function(function, describe),
             int(time.time() * 1000),
         )
         invocations = await find_failed_invocations(automation, request, function, counted_at, like)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from automation.app import Automation
+from automation.builds.revision_code import CodeArchive
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import frame_of
@@ -21,29 +21,29 @@ _cache: dict[tuple[object, ...], Sequence[Line]] = {}
 """Excerpts are cached because a revision's code never changes, and pages reload every few seconds."""
 
 
-async def failed_lines(automation: Automation, run: Mapping[str, Any]) -> Sequence[Line]:
+async def failed_lines(code: CodeArchive, run: Mapping[str, Any]) -> Sequence[Line]:
     """Return the code around a run's error, or nothing if its location is unknown. Never raises."""
     frame = frame_of(run)
-    return await lines_at(automation, run, {**frame, "revision": run["revision"]}) if frame else ()
+    return await lines_at(code, run, {**frame, "revision": run["revision"]}) if frame else ()
 
 
 async def lines_at(
-    automation: Automation, record: Mapping[str, Any], location: Mapping[str, Any]
+    code: CodeArchive, record: Mapping[str, Any], location: Mapping[str, Any]
 ) -> Sequence[Line]:
     """Return the code around a revision's `file` and `line`. `record` has the function's IDs."""
     cache_key = location["file"], location["line"]
-    return await _load_excerpt(automation, record, location["revision"], cache_key, lambda texts: location)
+    return await _load_excerpt(code, record, location["revision"], cache_key, lambda texts: location)
 
 
-async def step_lines(automation: Automation, run: Mapping[str, Any], name: str) -> Sequence[Line]:
+async def step_lines(code: CodeArchive, run: Mapping[str, Any], name: str) -> Sequence[Line]:
     """Return the code around the only quoted occurrence of a step's name. Never raises."""
     return await _load_excerpt(
-        automation, run, run["revision"], (name,), lambda texts: find_step_location(texts, name)
+        code, run, run["revision"], (name,), lambda texts: find_step_location(texts, name)
     )
 
 
 async def _load_excerpt(
-    automation: Automation,
+    code: CodeArchive,
     record: Mapping[str, Any],
     revision: int | None,
     cache_key: tuple[object, ...],
@@ -55,7 +55,7 @@ async def _load_excerpt(
     key = function, revision, *cache_key
     if key not in _cache:
         try:
-            with await automation.code.open_revision(function, revision) as archive:
+            with await code.open_revision(function, revision) as archive:
                 texts = (await asyncio.to_thread(ArchiveFiles.from_archive, archive)).texts
         except PlatformError:
             return ()

@@ -10,14 +10,13 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
-from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, Query
+from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Query
 from automation.builds.logs import LogChunk
 from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, TENANT_ID, Syntax
 from automation.events.types import NEWER
-from automation.provenance import PAYLOAD_TYPE, digest_hex
+from automation.provenance import PAYLOAD_TYPE, ProvenanceQueries, digest_hex
 from components import stages
 from service.cloudevents import Received, parse_received, reply_body
 from service.dependencies import ServiceDependencies
@@ -55,16 +54,17 @@ _DIGEST: Final = Syntax(
 _SEARCH_PARAMETERS: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies, builds: BuildQueries, provenance: ProvenanceQueries
+) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def list_builds(request: Request) -> Response:
         started_at = time.monotonic()
         filters: dict[str, Any] = parameters.validate(request.query_params, _PARAMETERS)
         filters["third_party_id"] = select_tenant(request, filters.get("third_party_id", ""))
         query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
-        page = await automation.builds.list(query)
+        page = await builds.list(query)
         return JSONResponse(
             {
                 "success": True,
@@ -78,10 +78,10 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         )
 
     async def get_build(request: Request) -> Response:
-        return JSONResponse(vars(await get_requested_build(automation, request, preview=True)))
+        return JSONResponse(vars(await get_requested_build(builds, request, preview=True)))
 
     async def cancel(request: Request) -> Response:
-        build = await get_requested_build(automation, request)
+        build = await get_requested_build(builds, request)
         if not build.ended:
             # The ID depends only on the build, so a repeated request is recognised as a duplicate.
             reply = await _send_command(
@@ -89,18 +89,18 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             )
             if (
                 reply["status"] != "skipped"
-                or (await get_requested_build(automation, request)).reason == "cancelled"
+                or (await get_requested_build(builds, request)).reason == "cancelled"
             ):
                 return JSONResponse(reply)
         raise StateConflict(f"cannot cancel build {build.build_id}: it has already finished")
 
     async def retry(request: Request) -> Response:
-        build = await get_requested_build(automation, request)
+        build = await get_requested_build(builds, request)
         if not build.ended:
             raise StateConflict(
                 f"build {build.build_id} is {build.status}; cancel it or wait until it finishes"
             )
-        latest = await automation.builds.latest(build.function)
+        latest = await builds.latest(build.function)
         if latest is None or latest.job_name != build.job_name:
             raise StateConflict(f"{build.function} has a newer build; only the latest one can be retried")
         reply = await _send_command(service, request, "retry", str(uuid.uuid4()), build)
@@ -109,33 +109,31 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def logs(request: Request) -> Response:
         content_type = negotiate_content_type(request)
         after, complete = parse_last_event_id(request, _MAX_EVENT_ID_DIGITS)
-        build = await get_requested_build(automation, request)
+        build = await get_requested_build(builds, request)
         if complete:
             return Response(status_code=204)
         if request.method == "HEAD":
             return Response(media_type=content_type)
-        log = automation.builds.log(build, after=after)
+        log = builds.log(build, after=after)
         return LogResponse(
             log, content_type, _format_events if content_type == EVENTS else _format_text, service.health
         )
 
     async def revision_provenance(request: Request) -> Response:
-        provenance = await automation.provenance.of_revision(
-            function_from_path(request), revision_from_path(request)
-        )
-        if provenance is None:
+        chain = await provenance.of_revision(function_from_path(request), revision_from_path(request))
+        if chain is None:
             raise NotFound("revision not found, or it has expired; GET /provenance finds older revisions")
-        return JSONResponse(dict(provenance))
+        return JSONResponse(dict(chain))
 
     async def search(request: Request) -> Response:
         name, value = _parse_search(request.query_params)
-        find = automation.provenance.by_digest if name == "digest" else automation.provenance.by_event
+        find = provenance.by_digest if name == "digest" else provenance.by_event
         chains = await find(value, request.state.holder.tenant)
         return JSONResponse({"revisions": [dict(chain) for chain in chains], "count": len(chains)})
 
     async def attestation(request: Request) -> Response:
-        build = await get_requested_build(automation, request)
-        content = await automation.provenance.attestation(build)
+        build = await get_requested_build(builds, request)
+        content = await provenance.attestation(build)
         if content is None:
             raise NotFound(
                 f"build {build.build_id} has no attestation: its image does not exist or has no digest"
@@ -143,8 +141,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return Response(content, media_type=_media_type(content))
 
     async def sbom(request: Request) -> Response:
-        build = await get_requested_build(automation, request)
-        content = await automation.provenance.sbom(build)
+        build = await get_requested_build(builds, request)
+        content = await provenance.sbom(build)
         if content is None:
             raise NotFound(f"build {build.build_id} has no SBOM: its image was not scanned")
         return Response(content, media_type="application/vnd.cyclonedx+json")
@@ -166,12 +164,12 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     ]
 
 
-async def get_requested_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
+async def get_requested_build(builds: BuildQueries, request: Request, *, preview: bool = False) -> Entry:
     """Return the build in the path. Raises NotFound, DependencyUnavailable or Saturated."""
     build_id = request.path_params["build_id"]
     build = None
     if BUILD_ID.accepts(build_id):
-        build = await automation.builds.find(build_id, preview=preview, tenant=select_tenant(request))
+        build = await builds.find(build_id, preview=preview, tenant=select_tenant(request))
     if build is None:
         raise NotFound("build not found, or it has expired; GET /builds lists all builds")
     return build

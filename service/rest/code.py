@@ -10,14 +10,13 @@ from typing import IO, Final
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.builds.revision_code import MAX_CONCURRENT_TRANSFERS
+from automation.builds.revision_code import MAX_CONCURRENT_TRANSFERS, CodeArchive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import format_value
 from automation.ports import ObjectLocation
 from automation.requesters import requester
 from automation.source import archives
 from automation.threads import FairSemaphore
-from service.dependencies import ServiceDependencies
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
 from service.responses import JSONResponse
 from service.rest.parameters import function_from_path, revision_from_path
@@ -34,9 +33,8 @@ MAX_SMALL_UPLOADS: Final = 16
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(code: CodeArchive, chunk_seconds: float) -> list[Endpoint]:
     """Return the endpoints."""
-    automation, chunk_seconds = service.automation, service.settings.body_timeout_seconds
     large_slots, small_slots = (
         FairSemaphore[None](MAX_CONCURRENT_TRANSFERS),
         FairSemaphore[None](MAX_SMALL_UPLOADS),
@@ -48,11 +46,11 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             raise InvalidEvent(
                 f"sha256: {format_value(digest)} is not allowed; allowed: 64 lower-case hex digits"
             )
-        return automation.code.location(function, digest)
+        return code.location(function, digest)
 
     async def exists(request: Request) -> Response:
         location = locate(request)
-        if not await automation.code.has(location):
+        if not await code.has(location):
             raise NotFound("code archive not found; upload it with PUT")
         return Response(
             headers={"knative-lambda-bucket": location.bucket, "knative-lambda-key": location.key}
@@ -64,15 +62,15 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         is_small = length.isdecimal() and int(length) <= CHUNK_BYTES
         slot = (small_slots if is_small else large_slots).hold(requester(), "archives are being uploaded")
         with slot, tempfile.TemporaryFile() as archive:
-            size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
-            existed = await automation.code.has(location)
-            await automation.code.put(function_from_path(request), location, archive)
+            size = await _receive_archive(request, archive, code.limit_bytes, chunk_seconds)
+            existed = await code.has(location)
+            await code.put(function_from_path(request), location, archive)
         body = {"sha256": request.path_params["sha256"], **vars(location), "size_bytes": size}
         return JSONResponse(body, status_code=200 if existed else 201)
 
     async def download(request: Request) -> Response:
         function, number = function_from_path(request), revision_from_path(request)
-        archive = await automation.code.open_revision(function, number)
+        archive = await code.open_revision(function, number)
         name = f"{function.parser_id}-{number}.tar.gz"
         return StreamingResponse(
             _stream_archive(archive),

@@ -6,7 +6,7 @@ import datetime
 import json
 import math
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -14,9 +14,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.backlogs import DeliveryReport
-from automation.errors import PlatformError
+from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
+from automation.outbox.cloudevents import probe_event
+from automation.outbox.outbox import EventRejected
 from automation.requesters import PLATFORM, acting_as
 from components import stages
 from service import VERSION
@@ -64,14 +66,26 @@ class EnvironmentStatus:
             await asyncio.wait([self._running_check])
         return _restrict(self._latest, tenant) if tenant else self._latest
 
+    async def probe_broker(self) -> str:
+        """Send the Broker an event without subscribers. Return the error, or an empty string."""
+        deps = self._automation.deps
+        return await self._probe(lambda: deps.broker.send(probe_event(deps.system)))
+
+    async def _probe(self, request: Callable[[], object]) -> str:
+        try:
+            await self._automation.readers.call(request)
+        except (BacklogFull, DependencyUnavailable, EventRejected) as error:
+            return str(error)
+        return ""
+
     async def _check(self) -> None:
         try:
             states, broker, triggers, (backlog, delivery), rabbitmq, depths = await asyncio.gather(
                 self._check_stores(),
-                _with_timeout(self._automation.probe_broker(), _TIMEOUT_MESSAGE),
-                _with_timeout(self._automation.observations.find_unready_triggers(), []),
+                _with_timeout(self.probe_broker(), _TIMEOUT_MESSAGE),
+                _with_timeout(self._automation.live_status.find_unready_triggers(), []),
                 asyncio.gather(
-                    _with_timeout(self._automation.observations.backlog(), {}),
+                    _with_timeout(self._automation.live_status.backlog(), {}),
                     _with_timeout(self._read_delivery_report(), DeliveryReport()),
                 ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
@@ -101,7 +115,7 @@ class EnvironmentStatus:
         """Return the states of the storage and the registry. Only builds and new pods need the registry."""
         states, registry = await asyncio.gather(
             _with_timeout(self._health.recent_states(), {}),
-            _with_timeout(self._automation.probe_registry(), _TIMEOUT_MESSAGE),
+            _with_timeout(self._probe(self._automation.deps.images.check), _TIMEOUT_MESSAGE),
         )
         return {**states, "registry": registry or "ok"}
 
@@ -166,8 +180,8 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
         return JSONResponse({"conditions": conditions, "lagging_functions": lagging})
 
     async def broker(request: Request) -> Response:
-        problem = await service.automation.probe_broker()
-        triggers = await _with_timeout(service.automation.observations.find_unready_triggers(), [])
+        problem = await environment.probe_broker()
+        triggers = await _with_timeout(service.automation.live_status.find_unready_triggers(), [])
         return JSONResponse(
             {"takes_events": not problem, "why": problem or None, "unready_triggers": triggers}
         )
@@ -187,7 +201,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
         )
 
     async def stats(request: Request) -> Response:
-        queue_stats = service.automation.stats
+        queue_stats = service.automation.event_queues.stats
         return JSONResponse(
             {
                 "worker_count": queue_stats.workers,

@@ -6,10 +6,9 @@ import datetime
 from dataclasses import replace
 from typing import Final
 
-from automation.app import Automation
 from automation.errors import PlatformError
 from automation.logs.lines import MAX_LINES, SECOND, PodLine, invocation_end_record, timestamp_of
-from automation.logs.queries import Query
+from automation.logs.queries import FunctionLogs, Query
 from automation.runs.record import FAILED, Entry, Run
 from automation.runs.redaction import redact_lines
 from automation.runs.store import MAX_CHARACTERS
@@ -21,7 +20,7 @@ _TOLERANCE: Final = datetime.timedelta(milliseconds=250)
 """How far the times of an invocation's record and of its last line may differ."""
 
 
-async def with_failure_lines(automation: Automation, run: Run) -> Run:
+async def with_failure_lines(function_logs: FunctionLogs, run: Run) -> Run:
     """Return a run with the log lines of its last failure. It has none if the log cannot be read in time."""
     failures = [entry for entry in run.history if entry.kind == FAILED] or [run.entry]
     if run.entry.kind != FAILED or run.entry.lines or not run.entry.pod:
@@ -29,13 +28,13 @@ async def with_failure_lines(automation: Automation, run: Run) -> Run:
     lines = list[PodLine]()
     with contextlib.suppress(PlatformError, TimeoutError):
         async with asyncio.timeout(LOG_TIMEOUT_SECONDS):
-            lines = (await _read_lines(automation, failures[-1]))[-MAX_LINES:]
+            lines = (await _read_lines(function_logs, failures[-1]))[-MAX_LINES:]
     visible = redact_lines(lines) if run.is_redacted else lines
     entry = replace(run.entry, lines=tuple((line.at, line.text[:MAX_CHARACTERS]) for line in visible))
     return replace(run, entry=entry)
 
 
-async def _read_lines(automation: Automation, failure: Entry) -> list[PodLine]:
+async def _read_lines(function_logs: FunctionLogs, failure: Entry) -> list[PodLine]:
     began_at = failure.at - datetime.timedelta(milliseconds=failure.duration_ms or 0) - _TOLERANCE
     query = Query(
         event=(failure.event.source, failure.event.id),
@@ -44,7 +43,7 @@ async def _read_lines(automation: Automation, failure: Entry) -> list[PodLine]:
         until=int((failure.at + MAX_LOG_DELAY).timestamp() * SECOND),
     )
     lines = list[PodLine]()
-    with contextlib.closing(automation.function_logs.open(failure.function, query)) as log:
+    with contextlib.closing(function_logs.open(failure.function, query)) as log:
         while batch := await log.read(LOG_TIMEOUT_SECONDS):
             for line in batch.lines:
                 end = invocation_end_record(line)

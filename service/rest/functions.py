@@ -20,6 +20,7 @@ from automation.events.field_readers import OBJECT_NAME, TENANT_ID, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
+from automation.live_status import LiveStatus
 from automation.requesters import requester
 from service.data_access import DataAccess
 from service.dependencies import ServiceDependencies
@@ -61,17 +62,15 @@ _RESTORE_PARAMETERS: Final = {"renew": parameters.BOOLEAN}
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
-    long_poll = LongPoll(
-        lambda function: automation.describe(function), lambda: service.health.draining, service.throttle
-    )
+    automation, live_status = service.automation, service.automation.live_status
+    long_poll = LongPoll(live_status.describe, lambda: service.health.draining, service.throttle)
 
     async def list_functions(request: Request) -> Response:
         query = parse_query(request, request.query_params)
         page = await (
-            _list_with_own_cursor(automation, query)
+            _list_with_own_cursor(live_status, query)
             if request.state.holder.tenant
-            else automation.list_functions(query)
+            else live_status.page(query)
         )
         summaries = await DataAccess.for_request(automation, request).summaries(page.functions)
         return parameters.page_response("functions", summaries, page.after)
@@ -96,7 +95,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         )
 
     async def purge_backlog(request: Request) -> Response:
-        description = await require_function(function_from_path(request), automation.describe)
+        description = await require_function(function_from_path(request), live_status.describe)
         function = FunctionId.from_json(description)
         entry = AuditEntry(
             action="backlog.purge",
@@ -109,7 +108,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return JSONResponse({"purged": queued + overflow, "overflow": overflow, "complete": complete})
 
     async def trial(request: Request) -> Response:
-        description = await require_function(function_from_path(request), automation.describe)
+        description = await require_function(function_from_path(request), live_status.describe)
         return JSONResponse(await get_replay_test(automation, request, description))
 
     async def with_status(request: Request, description: Mapping[str, Any]) -> Response:
@@ -125,7 +124,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def plan_restoration(request: Request) -> Response:
         function_id = function_from_path(request)
-        return JSONResponse(restoration_json(function_id, await automation.plan_restoration(function_id)))
+        restoration = await automation.readers.call(automation.restorer.plan, function_id)
+        return JSONResponse(restoration_json(function_id, restoration))
 
     async def restore(request: Request) -> Response:
         """Restore one function.
@@ -166,17 +166,18 @@ async def get_replay_test(
     function, replay_test = function_from_path(request), description["trial"]
     if replay_test is None:
         raise NotFound(f"{function} has no replay test; deploy it with --replay-test, or set spec.replayTest")
-    invocations = await automation.replay_test_results(
-        function, replay_test["id"], with_data=request.state.holder.sees_data
+    history, with_data = automation.deps.invocation_history, request.state.holder.sees_data
+    invocations = await automation.readers.call(
+        history.report, function, replay_test["id"], with_data=with_data
     )
     return {**replay_test, "calls": invocations}
 
 
-async def _list_with_own_cursor(automation: Automation, query: Query) -> Page:
+async def _list_with_own_cursor(live_status: LiveStatus, query: Query) -> Page:
     """Return a page whose cursor is one of its functions, and never the stack of another tenant."""
-    page = await automation.list_functions(query)
+    page = await live_status.page(query)
     while page.after and not page.functions:
-        page = await automation.list_functions(replace(query, after=page.after))
+        page = await live_status.page(replace(query, after=page.after))
     if not page.after:
         return page
     last = page.functions[-1]

@@ -77,7 +77,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def logs(request: Request) -> Response:
         function = function_from_path(request)
         with contextlib.suppress(DependencyUnavailable):  # Its pods' logs may still be available.
-            if await automation.describe(function) is None:
+            if await automation.live_status.describe(function) is None:
                 raise NotFound(f"there is no function {function}; GET /functions lists all functions")
         return log_response(service, request, function)
 

@@ -46,7 +46,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     automation = service.automation
 
     async def list_plans(request: Request) -> Response:
-        page = await automation.list_plans(parse_query(request, request.query_params))
+        query = parse_query(request, request.query_params)
+        page = await automation.readers.call(automation.deps.plans.page, query)
         return parameters.page_response("plans", page.plans, page.after)
 
     async def approve(request: Request) -> Response:
@@ -71,7 +72,7 @@ async def resolve_plan_id(automation: Automation, request: Request) -> str:
     tenant, matches = select_tenant(request), tuple[dict[str, Any], ...]()
     if prefix:
         query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
-        matches = (await automation.list_plans(query)).plans
+        matches = (await automation.readers.call(automation.deps.plans.page, query)).plans
     plan_id = str(matches[0]["plan_id"]) if len(matches) == 1 else requested
     if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(automation, plan_id, tenant)):
         raise NotFound(
@@ -94,7 +95,7 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
     plan_id = await resolve_plan_id(automation, request)
     if change := await find_secret_change(automation, plan_id):
         if request.state.holder.temporary_only:
-            await require_temporary(automation, change.owner.third_party_id)
+            await require_temporary(automation.stages, change.owner.third_party_id)
         change = await automation.secret_rotation.approve(change, request.state.holder.sender, context.tenant)
         effect = (
             "new instances get the new value" if change.skips_restarts else "its functions are restarting"
@@ -104,10 +105,11 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
     try:
         return await resend_event(service, context, plan_id, {"planid": plan_id})
     except PlanOutdated:
-        pending = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
+        readers, plans = automation.readers, automation.deps.plans
+        pending = (await readers.call(plans.page, Query(plan_id=plan_id, limit=1))).plans
         if not pending:
             raise
-        sender, message = pending[0]["parked_by"], await automation.read_plan_event(plan_id)
+        sender, message = pending[0]["parked_by"], await readers.call(plans.read_event, plan_id)
         context.sender = Sender(name=sender) if sender else None
         event, reply = await resend_event(service, context, plan_id, {})
         if reply.status != PARKED or message is None:
@@ -122,7 +124,7 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
 
 async def find_secret_change(automation: Automation, plan_id: str) -> SecretChange | None:
     """Return the change of secrets that a plan stands for, if any. Raises NotFound if it is not pending."""
-    change = await automation.find_secret_change(plan_id)
+    change = await automation.readers.call(automation.deps.secret_changes.find, plan_id)
     if change is None or change.is_pending(automation.deps.clock()):
         return change
     reason = f": {change.rejection}" if change.rejection else ""
@@ -142,10 +144,11 @@ async def resend_event(
 
     `plan_id` must come from `resolve_plan_id`, which checks the plan's tenant.
     """
-    message = await service.automation.read_plan_event(plan_id)
+    readers, plans = service.automation.readers, service.automation.deps.plans
+    message = await readers.call(plans.read_event, plan_id)
     if message is None:
         raise NotFound(
-            await service.automation.plan_end_reason(plan_id)
+            await readers.call(plans.end_reason, plan_id)
             or "no event is stored for this plan; GET /plans lists all pending plans. To approve an "
             "event from a batch, resend it with the planid attribute"
         )
@@ -160,15 +163,21 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
     """Reject the plan in the request path, and return the response body. Raises NotFound."""
     plan_id, holder = await resolve_plan_id(automation, request), request.state.holder
     outcome = ApprovalOutcome(reason=reason, by=holder.name)
+
+    def reject_recorded_plan() -> tuple[FunctionId, PendingApproval] | None:
+        function = automation.deps.plans.function_of(plan_id)
+        pending = automation.deps.planner.reject(function, plan_id, outcome) if function else None
+        return (function, pending) if function and pending else None
+
     rejected: tuple[FunctionId, PendingApproval] | None
     if change := await find_secret_change(automation, plan_id):
         await automation.secret_rotation.reject(change, outcome)
         rejected = change.gated[0], change.approval
     else:
-        rejected = await automation.reject_plan(plan_id, outcome)
+        rejected = await automation.readers.call(reject_recorded_plan)
     if rejected is None:
         raise NotFound(
-            await automation.plan_end_reason(plan_id)
+            await automation.readers.call(automation.deps.plans.end_reason, plan_id)
             or "no pending plan has this ID; GET /plans lists all pending plans"
         )
     function, pending_plan = rejected
@@ -201,5 +210,5 @@ def _parse_reason(body: dict[str, Any]) -> str:
 
 async def _is_own_plan(automation: Automation, plan_id: str, scope: str) -> bool:
     """Return whether a plan exists, and all plans with its ID are in a credential's scope."""
-    tenant_ids = await automation.find_plan_tenants(plan_id)
+    tenant_ids = await automation.readers.call(automation.deps.plans.find_tenants, plan_id)
     return bool(tenant_ids) and all(stages.includes(scope, tenant_id) for tenant_id in tenant_ids)

@@ -24,6 +24,7 @@ from automation.events.field_readers import NAME, TENANT_ID, Syntax
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
+from automation.periodic_tasks import RUNS
 from automation.runs.invocation_history import RunFilter
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_lines, redact_response, redact_steps
@@ -166,12 +167,13 @@ async def query_runs(automation: Automation, request: Request, query_params: Que
     query = Query(**values)
     if include_all or slowest or text:
         run_filter = RunFilter(with_data=request.state.holder.sees_data, text=text, slowest=bool(slowest))
-        page = await automation.list_invocations(query, run_filter)
+        page = await automation.readers.call(automation.deps.invocation_history.page, query, run_filter)
     else:
         page = await automation.runs.list(query)
-    return (
-        page if query.after else replace(page, dropped_records=await automation.count_dropped_records(query))
-    )
+    if query.after:
+        return page
+    dropped_records = await automation.readers.call(automation.records.count_dropped, query)
+    return replace(page, dropped_records=dropped_records)
 
 
 async def get_requested_run(automation: Automation, request: Request) -> Run:
@@ -183,8 +185,8 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
     run = None
     if _ID.fullmatch(run_id):
         with_data = request.state.holder.sees_data
-        run = await automation.runs.find(run_id) or await automation.find_invocation(
-            run_id, with_data=with_data
+        run = await automation.runs.find(run_id) or await automation.readers.call(
+            automation.deps.invocation_history.find, run_id, with_data=with_data
         )
     if run is None or not request.state.holder.may_access(run.function.third_party_id):
         raise NotFound(
@@ -197,10 +199,10 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
 
 async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
     """Return a run's details as JSON, except for data that only its dead letter has."""
-    run = await with_failure_lines(automation, run)
+    run = await with_failure_lines(automation.function_logs, run)
     if run.kind == DURABLE:
         return {**run.as_json(whole=True), **await _load_steps(automation, run)}
-    (observed,) = await automation.observations.runs([run])
+    (observed,) = await automation.live_status.runs([run])
     extra = {"data": await load_run_data(automation, run), "progress": await load_progress(automation, run)}
     return {"obstacle": None, **observed, **run.as_json(whole=True), "state": observed["state"], **extra}
 
@@ -263,7 +265,7 @@ async def cancel_run(automation: Automation, run: Run, by: str) -> None:
     elif run.kind == DURABLE and run.state == RUNNING:
         reason = f"cancelled by {by}" if by else "cancelled"
         await _conflict_if_rejected(automation.durable_runs.stop(run.id, {"ErrorMessage": reason}))
-    elif not await automation.cancel_run(run, by):
+    elif not await automation.readers.call(automation.deps.job_runs.cancel, run, by):
         raise StateConflict(f"cannot cancel this run: it is {run.state}")
 
 
@@ -279,7 +281,8 @@ async def retry_run(
     if run.kind == JOB:
         if run.state in (WAITING, RUNNING):
             raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
-        await automation.retry_run(run, request.state.holder.name)
+        await automation.readers.call(automation.deps.job_runs.retry, run, request.state.holder.name)
+        automation.periodic_tasks.trigger(RUNS)
         return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
     if run.kind == DURABLE:
         return await _retry_durable(automation, request, run)

@@ -14,8 +14,9 @@ from automation.errors import ApprovalPending, InvalidEvent
 from automation.events.field_readers import PLAN_ID, TENANT_ID, format_value
 from automation.events.function_spec.env import VARIABLE_NAME
 from automation.events.model import FunctionId
-from automation.function_secrets import secret_name_of, shared_owner
+from automation.function_secrets import FunctionSecrets, secret_name_of, shared_owner
 from automation.secret_changes import Restart, SecretChange, Status
+from automation.secret_rotation import SecretRotation
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound
 from service.request_body import read_object
@@ -33,22 +34,21 @@ _MAX_BODY_BYTES: Final = 2 * 1024 * 1024
 """Kubernetes limits a Secret to 1 MiB, and JSON needs room for escapes."""
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies, secrets: FunctionSecrets, rotation: SecretRotation
+) -> list[Endpoint]:
     """Return the endpoints. The function need not exist, because its first deployment may need a secret."""
-    automation = service.automation
 
     async def list_keys(request: Request) -> Response:
         owner = _owner_from_path(request)
-        keys = await automation.secrets.inspect(owner, _describe_keys)
+        keys = await secrets.inspect(owner, _describe_keys)
         return JSONResponse({"secret": secret_name_of(owner), **keys})
 
     async def store(request: Request, values: Mapping[str, bytes], *, restart: bool) -> SecretChange:
         if problems := [problem for entry in values.items() if (problem := _find_problem(*entry))]:
             raise InvalidEvent("; ".join(problems), details=tuple(problems))
         owner, sender = _owner_from_path(request), request.state.holder.sender
-        return await automation.secret_rotation.set_values(
-            owner, values, sender, restart=restart, dry_run=is_dry_run(request)
-        )
+        return await rotation.set_values(owner, values, sender, restart=restart, dry_run=is_dry_run(request))
 
     async def set_values(request: Request) -> Response:
         _owner_from_path(request)
@@ -69,19 +69,20 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def delete(request: Request) -> Response:
         owner, key, dry_run = _owner_from_path(request), request.path_params["key"], is_dry_run(request)
-        if key not in await automation.secrets.inspect(owner, secret_values.user_keys):
+        if key not in await secrets.inspect(owner, secret_values.user_keys):
             path = (PATH if "parser_id" in request.path_params else SHARED_PATH).format(**vars(owner))
             raise NotFound(
                 f"the Secret {secret_name_of(owner)} has no key {format_value(key)}; "
                 f"GET {path} lists its keys"
             )
         sender, scope = request.state.holder.sender, select_tenant(request)
-        await automation.secret_rotation.delete(owner, key, sender, scope, dry_run=dry_run)
+        await rotation.delete(owner, key, sender, scope, dry_run=dry_run)
         return JSONResponse({"secret": secret_name_of(owner), "key": key})
 
     async def get_change(request: Request) -> Response:
         change_id = request.path_params["plan_id"]
-        change = await automation.find_secret_change(change_id) if PLAN_ID.accepts(change_id) else None
+        readers, changes = service.automation.readers, service.automation.deps.secret_changes
+        change = await readers.call(changes.find, change_id) if PLAN_ID.accepts(change_id) else None
         if change is None or not change.owner.matches(select_tenant(request)):
             raise NotFound("no change of secrets has this ID")
         return JSONResponse(_describe(change, request))

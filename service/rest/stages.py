@@ -5,8 +5,8 @@ from starlette.responses import Response
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import TENANT_ID, format_value
+from automation.stages.manager import StageManager
 from components import stages
-from service.dependencies import ServiceDependencies
 from service.errors import NotFound
 from service.responses import JSONResponse
 from service.rest import parameters
@@ -14,20 +14,19 @@ from service.routing import Endpoint
 from service.tenant_scope import select_tenant
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(manager: StageManager) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def list_stages(request: Request) -> Response:
         query = parameters.validate(request.query_params, {"third_party_id": TENANT_ID})
-        found = await automation.stages.list_stages(select_tenant(request, query.get("third_party_id", "")))
+        found = await manager.list_stages(select_tenant(request, query.get("third_party_id", "")))
         described = [stage.as_json(tenant_id) for tenant_id, stage in found.items()]
         return JSONResponse({"stages": described, "count": len(described)})
 
     async def delete(request: Request) -> Response:
         tenant_id, dry_run = request.path_params["third_party_id"], parameters.is_dry_run(request)
         is_visible = TENANT_ID.accepts(tenant_id) and request.state.holder.may_access(tenant_id)
-        stage = (await automation.stages.list_stages(tenant_id)).get(tenant_id) if is_visible else None
+        stage = (await manager.list_stages(tenant_id)).get(tenant_id) if is_visible else None
         if stage is None:
             raise NotFound(f"stage {format_value(tenant_id)} not found; GET /stages lists all stages")
         if not stages.stage_of(tenant_id):
@@ -35,7 +34,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
                 f"the {stages.PRODUCTION} stage cannot be deleted; delete its functions instead"
             )
         sender = request.state.context.sender
-        remaining = [] if dry_run else await automation.stages.delete(tenant_id, sender)
+        remaining = [] if dry_run else await manager.delete(tenant_id, sender)
         names = sorted(function.parser_id for function in remaining)
         return JSONResponse({**stage.as_json(tenant_id), "remaining": names}, 202 if remaining else 200)
 

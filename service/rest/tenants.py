@@ -7,6 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.events.field_readers import NAME, Syntax, parse_time
+from automation.tenant_usage import read_usage
 from components import stages
 from components.settings.tenant_quotas import Quota
 from service.dependencies import ServiceDependencies
@@ -26,7 +27,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         settings = automation.deps.settings
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
         selected = stages.owner_of(select_tenant(request, query.get("third_party_id", "")))
-        usage, rates = await automation.read_tenant_usage(selected), service.event_quota.rates()
+        usage = await automation.readers.call(read_usage, selected, automation.deps)
+        rates = service.event_quota.rates()
         tokens = Counter(
             stages.owner_of(token.tenant) for token in (await automation.stored_tokens.read_all()).values()
         )

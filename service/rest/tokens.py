@@ -7,13 +7,12 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.audit_log import AuditEntry
+from automation.audit_log import AuditEntry, AuditLog
 from automation.errors import InvalidEvent
 from automation.events.field_readers import NAME, SCOPE, format_value
-from automation.stored_tokens import StoredToken, find_descendants
+from automation.stored_tokens import StoredToken, StoredTokens, find_descendants
 from components import stages
 from components.settings.token_rules import NAME_ALLOWED, RIGHTS, digest_of, is_name
-from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, NotFound
 from service.request_body import read_object
 from service.responses import JSONResponse
@@ -28,17 +27,16 @@ _EXAMPLE: Final = '{"name": "ci", "rights": ["deploy"], "tenant": "acme"}'
 _FIELDS: Final = ("name", "rights", "tenant", "temporary_only")
 
 
-def endpoints(service: ServiceDependencies, tokens: Tokens) -> list[Endpoint]:
+def endpoints(tokens: Tokens, stored_tokens: StoredTokens, audit_log: AuditLog) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def create(request: Request) -> Response:
         creator, dry_run = request.state.holder, parameters.is_dry_run(request)
         secret = generate_token()
         token = _build_token(secret, creator, await read_object(request, _EXAMPLE))
         holder = tokens.find_creators({}).recorded_holder(token)
-        async with automation.audit_log.record(_audit("token.create", holder, creator), dry_run=dry_run):
-            await automation.stored_tokens.add(token, dry_run=dry_run)
+        async with audit_log.record(_audit("token.create", holder, creator), dry_run=dry_run):
+            await stored_tokens.add(token, dry_run=dry_run)
         if dry_run:
             return JSONResponse({**_describe(holder), "id": None})
         request.state.context.log.update(token_id=token.id)
@@ -47,14 +45,14 @@ def endpoints(service: ServiceDependencies, tokens: Tokens) -> list[Endpoint]:
     async def list_tokens(request: Request) -> Response:
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
         tenant = select_tenant(request, query.get("third_party_id", ""))
-        stored = await automation.stored_tokens.read_all()
+        stored = await stored_tokens.read_all()
         creators = tokens.find_creators(stored)
         described = _describe_visible(stored.values(), creators, tenant)
         return JSONResponse({"tokens": described, "count": len(described)})
 
     async def revoke(request: Request) -> Response:
         user, dry_run = request.state.holder, parameters.is_dry_run(request)
-        stored = await automation.stored_tokens.read_all()
+        stored = await stored_tokens.read_all()
         token, creators = stored.get(request.path_params["token_id"]), tokens.find_creators(stored)
         holder = (creators.resolve(token) or creators.recorded_holder(token)) if token else None
         if token is None or holder is None or not user.may_access(holder.tenant):
@@ -63,8 +61,8 @@ def endpoints(service: ServiceDependencies, tokens: Tokens) -> list[Endpoint]:
         descendants = find_descendants(stored, token.id)
         if not dry_run:
             entry = _audit("token.revoke", holder, user, revoked_with=[each.id for each in descendants])
-            async with automation.audit_log.record(entry):
-                descendants = await automation.stored_tokens.remove(token.id)
+            async with audit_log.record(entry):
+                descendants = await stored_tokens.remove(token.id)
         names = {each.full_name for each in (token, *descendants)}
         unlinked = [each for each in stored.values() if not each.creator and each.created_by in names]
         return JSONResponse(

@@ -9,6 +9,7 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.runs.record import CALL, RUNNING, WAITING, Run
 from automation.runs.trace_tree import build_tree
+from automation.runs.traces import find_trace
 from service.data_access import DataAccess
 from service.dependencies import ServiceDependencies
 from service.responses import JSONResponse
@@ -29,7 +30,10 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
 async def describe_trace(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
     """Return a run's trace as JSON, redacted as needed for the sender. Raises PlatformError."""
-    trace = await automation.find_trace(run)
+    deps = automation.deps
+    trace = await automation.readers.call(
+        find_trace, run, deps.function_list, deps.runs, deps.invocation_history
+    )
     nodes = build_tree(await DataAccess.for_request(automation, request).runs(trace.runs))
     start = min(node.run.began_at for node in nodes)
     return {

@@ -26,7 +26,7 @@ URL = "http://lambda-tp1-p1.knative-lambda-local.svc.cluster.local"
 
 
 async def test_builds_and_deploys_by_digest(world):
-    assert (await world.automation.describe(world.function), world.latest_build()) == (None, None)
+    assert (await world.automation.live_status.describe(world.function), world.latest_build()) == (None, None)
     started = await world.send(world.build_start("first"))
     fields, job = started.fields, world.cluster.the("Job")["metadata"]
     assert (started.status, fields["event_id"], fields["job_name"]) == ("started", "first", job["name"])
@@ -39,7 +39,7 @@ async def test_builds_and_deploys_by_digest(world):
     assert (done.status, done.fields["url"], done.fields["image_uri"]) == ("service_created", URL, image)
     assert done.fields["service_name"] == world.cluster.the("Service")["metadata"]["name"] == "lambda-tp1-p1"
     assert world.container()["image"] == image
-    assert (await world.automation.describe(world.function))["url"] == URL
+    assert (await world.automation.live_status.describe(world.function))["url"] == URL
     assert world.cluster.kinds() == ["ConfigMap", "Job", "Service", "ServiceAccount", "Trigger"]
     outputs = {name: value for name, value in world.engine.outputs(STACK).outputs.items() if name != "record"}
     ids = {"third_party_id": "tp1", "parser_id": "p1", "service_name": "lambda-tp1-p1"}

@@ -100,7 +100,7 @@ def publish(world, state, function=None):
 
 
 async def list_statuses(world):
-    page = await world.automation.observations.page(Query(limit=100))
+    page = await world.automation.live_status.page(Query(limit=100))
     return {one["parser_id"]: one["status"] for one in page.functions}
 
 

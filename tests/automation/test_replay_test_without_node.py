@@ -14,7 +14,7 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     world.specify(image="registry.test/other:1")
     world.ready()
     world.specify(image="registry.test/other:2", tries=True)
-    world.automation.job_runs.pending_reason = lambda job: WHY if job.startswith("trial-") else ""
+    world.automation.deps.job_runs.pending_reason = lambda job: WHY if job.startswith("trial-") else ""
     world.clock.forward(seconds=6)
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 

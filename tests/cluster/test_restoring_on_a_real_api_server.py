@@ -109,7 +109,7 @@ async def test_restores_functions_after_namespace_deletion(
 
     after = await asyncio.to_thread(replica, server, namespace, store, tmp_path)
     try:
-        planned = await after.plan_restoration(FUNCTION)
+        planned = await asyncio.to_thread(after.restorer.plan, FUNCTION)
         assert planned.action is Action.HEAL
         assert {one.split()[0] for one in planned.objects} == {
             "ConfigMap",
@@ -122,7 +122,8 @@ async def test_restores_functions_after_namespace_deletion(
 
         service = f"/apis/serving.knative.dev/v1/namespaces/{namespace}/services/{NAME}"
         assert (await asyncio.to_thread(server.call, service))["spec"]["template"]
-        assert (await after.plan_restoration(FUNCTION)).action is Action.WAIT, "no Knative runs here"
+        remaining = await asyncio.to_thread(after.restorer.plan, FUNCTION)
+        assert remaining.action is Action.WAIT, "no Knative runs here"
         await after.handle(ServiceDelete(meta=meta("e4"), function=FUNCTION))
     finally:
         await after.close(5)

@@ -81,7 +81,9 @@ async def test_unreadable_bucket_is_a_note(check):
 async def test_cli_names_function_and_command(site, tmp_path, monkeypatch, capsys):
     functions = [FunctionId("tp1", name) for name in ("current", "old", "private")]
     responses = {
-        "/functions": page("functions", [summary(site.automation.state(function)) for function in functions]),
+        "/functions": page(
+            "functions", [summary(site.automation.deps.state(function)) for function in functions]
+        ),
         "/functions/tp1/old": json_response(**site.describe(functions[1])),
     }
     healthy = json_response(version="", name="me", rights=["read", "deploy"], status="acknowledged")

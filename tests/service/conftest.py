@@ -6,10 +6,12 @@ import io
 import json
 import logging
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from automation.calls.invoker import ProcessExits
+from automation.event_queues import Stats
 from automation.events.model import Reply
 from kn_lambda.main import main
 from service import logs
@@ -32,7 +34,10 @@ class Recorder:
         self.events = []
         self.reply = Reply(status="started", message="the build was started")
         self.dependencies = {"storage": "ok", "cluster": "ok", "state": "ok"}
-        self.stats = SimpleNamespace(queue_depth=3, active=2, workers=8, limit=100)
+        self.event_queues = SimpleNamespace(stats=Stats(queue_depth=3, active=2, workers=8, limit=100))
+        self.live_status = SimpleNamespace(describe=AsyncMock(return_value=None))
+        self.lookups = SimpleNamespace(find_masked=AsyncMock(return_value=frozenset()))
+        self.stored_tokens = None
         self.gate = asyncio.Event()
         self.gate.set()
         self.process_exits = ProcessExits(lambda function: ())
@@ -47,13 +52,12 @@ class Recorder:
             raise self.reply
         return self.reply
 
-    async def describe(self, function):
+    def __getattr__(self, component):
+        """Return a placeholder for a component that events do not use."""
+        return Mock(name=component)
+
+    async def check_drift(self, function):
         """Know no function."""
-
-    check_drift = describe
-
-    async def find_masked(self, functions):
-        return frozenset()
 
     async def ready(self):
         return self.dependencies

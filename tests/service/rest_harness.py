@@ -9,7 +9,6 @@ from automation.events.model import FunctionId
 from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.conftest import CODE, World
-from tests.automation.memory_stores import MemorySecretStorage, MemoryTokenStorage
 from tests.service.clients import Client, settings_of_app
 from tests.waiting import eventually_async
 
@@ -36,15 +35,18 @@ class RestHarness(World):
     """
 
     def __init__(self, folder, *, holder="", gates=NO_GATES, settings=None, parts=None, **changes):
-        self.token_storage, self.secret_storage = MemoryTokenStorage(), MemorySecretStorage()
-        storages = {"token_storage": self.token_storage, "secret_storage": self.secret_storage}
-        self._other_parts = storages | (parts or {})
+        self._other_parts = parts or {}
         super().__init__(folder / "state", gates=gates, **{"build_limit": 0, **(settings or {})})
         self.put()
         self.tokens = folder / "tokens"
         self.write_tokens(holder)
         defaults = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": self.tokens}
-        self.app = create_app(self.automation, settings_of_app(**defaults | changes))
+        self._app_settings = settings_of_app(**defaults | changes)
+        self.create_app()
+
+    def create_app(self):
+        """Create the application. Call it again after you replace a component of the automation."""
+        self.app = create_app(self.automation, self._app_settings)
 
     def connect(self, **others):
         return super().connect(**self._other_parts | others)

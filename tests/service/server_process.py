@@ -7,6 +7,7 @@ import os
 import sys
 import types
 from pathlib import Path
+from unittest.mock import Mock
 
 from automation.events.model import Reply
 from service import logs, request_body, server
@@ -36,8 +37,10 @@ FORKING.set_forkserver_preload(["pytest", __name__])
 class Automation:
     """Works on an event for as many seconds as its subject says."""
 
-    stats = types.SimpleNamespace(queue_depth=0, active=0)
-    describe = process_exits = None
+    event_queues = types.SimpleNamespace(stats=types.SimpleNamespace(queue_depth=0, active=0))
+
+    def __getattr__(self, component):
+        return Mock(name=component)
 
     async def handle(self, event):
         sys.stderr.write("working\n")

@@ -41,7 +41,7 @@ async def respond(world, tenant, count, status=202):
 
 async def wait(world, seconds):
     for _ in range(round(seconds * 10)):
-        await world.automation.foreign_events.publish_delayed(lambda: False)
+        await world.automation.custom_events.publish_delayed(lambda: False)
         await asyncio.sleep(0.1)
         world.clock.forward(seconds=0.1)
 

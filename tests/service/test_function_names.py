@@ -119,7 +119,7 @@ async def test_existing_function_keeps_a_reserved_name(world):
 async def test_plain_name_needs_no_claim_and_no_second_stack(world):
     function, read = FunctionId("acme", "hello"), world.stacks_read()
 
-    assert (await world.automation.resolve(function), read) == (function, [])
+    assert (await world.automation.lookups.resolve(function), read) == (function, [])
     deploy(world, function)
 
     assert (set(read), claims(world)) == ({function.stack}, [])
@@ -207,18 +207,18 @@ async def test_invocation_reaches_the_renamed_function(world, durable):
 async def test_pods_and_events_are_attributed_to_the_renamed_function(make):
     world = make(settings={"environment": "dev"})
     deploy_both(world)
-    source = default_source(await world.automation.resolve(PRODUCTION))
+    source = default_source(await world.automation.lookups.resolve(PRODUCTION))
 
     for account, is_own in ((TAKEN, False), (FALLBACK, True)):
         peer = Peer(address="10.0.0.1", claimed_pod="", service_account=account)
-        assert await world.automation.is_pod_of(peer, PRODUCTION) is is_own
+        assert await world.automation.lookups.is_pod_of(peer, PRODUCTION) is is_own
     assert may_name_function(source)
     assert world.parts.function_list.find_by_name(source.rpartition("/")[2]) == PRODUCTION
 
 
 async def test_function_without_a_record_does_not_get_the_logs_of_the_other(world):
     deploy(world, PREVIEW)
-    pattern = pod_name_pattern(PRODUCTION, world.automation.state)
+    pattern = pod_name_pattern(PRODUCTION, world.automation.deps.state)
 
     assert naming.revision_pods(f"{FALLBACK}-00001") in pattern
     assert naming.revision_pods(f"{TAKEN}-00001") not in pattern
@@ -227,7 +227,7 @@ async def test_function_without_a_record_does_not_get_the_logs_of_the_other(worl
 async def test_renamed_function_is_listed_with_its_tenant(world):
     deploy_both(world)
 
-    page = await world.automation.list_functions(Query(third_party_id=PRODUCTION.third_party_id))
+    page = await world.automation.live_status.page(Query(third_party_id=PRODUCTION.third_party_id))
 
     assert {FunctionId.from_json(entry).name for entry in page.functions} == {TAKEN, FALLBACK}
 

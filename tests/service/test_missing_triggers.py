@@ -62,13 +62,13 @@ async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
 async def test_start_trigger_is_required_only_for_start_replies(make, has_replies):
     world = make(settings={"delivery": DeliverySettings(parser_start_reply=has_replies)})
     use_triggers(world, {naming.event_trigger_name(START_EVENT): None})
-    assert len(await world.automation.observations.find_unready_triggers()) == has_replies
+    assert len(await world.automation.live_status.find_unready_triggers()) == has_replies
 
 
 async def test_shared_triggers_replace_those_of_each_type(make):
     world = make(settings={"delivery": DeliverySettings(eventing_shared_triggers=True)})
     use_triggers(world, {naming.event_trigger_name(START_EVENT): None, naming.COMMANDS_TRIGGER: None})
-    (problem,) = await world.automation.observations.find_unready_triggers()
+    (problem,) = await world.automation.live_status.find_unready_triggers()
     assert naming.COMMANDS_TRIGGER in problem
 
 

@@ -61,7 +61,7 @@ class Platform(RestHarness):
     def observe(self):
         """Report the outcome of each revision that is starting."""
         for function in self.deployed:
-            state = self.automation.state(function)
+            state = self.automation.deps.state(function)
             if rollouts.needs_observation(state):
                 number, ready = state.applied.number, self.starts_with(function, self.values)
                 failure = (
@@ -87,7 +87,7 @@ class Platform(RestHarness):
         return await client_for(self, ACME).json(f"/secret-changes/{change['id']}")
 
     def revisions(self):
-        return [self.automation.state(function).deployment.number for function in (LEFT, RIGHT)]
+        return [self.automation.deps.state(function).deployment.number for function in (LEFT, RIGHT)]
 
     def audit(self):
         self.automation.audit_log.send_stored(lambda: False)
@@ -216,7 +216,7 @@ async def test_later_rollback_of_code_keeps_the_new_value(world):
     world.observe()
     await world.settle()
 
-    assert (world.automation.state(LEFT).deployment.restored, world.values["KEY"]) == (1, b"new")
+    assert (world.automation.deps.state(LEFT).deployment.restored, world.values["KEY"]) == (1, b"new")
 
 
 @pytest.mark.parametrize(("value", "status"), [("new", "applied"), ("bad", "rolled_back")])
@@ -226,7 +226,7 @@ async def test_canary_continues_after_a_rotation(world, value, status):
 
     outcome = await world.outcome(await world.submit(KEY=value))
 
-    rollout = world.automation.state(LEFT).rollout
+    rollout = world.automation.deps.state(LEFT).rollout
     assert (outcome["status"], rollout.percent, rollout.failure) == (status, 10, "")
 
 
@@ -251,7 +251,7 @@ async def test_tenant_does_not_see_the_functions_of_another_that_use_its_secret(
     change = await world.submit(KEY="new")
 
     assert "payroll" not in json.dumps([change, await world.outcome(change)])
-    assert world.automation.state(FunctionId("shop", "payroll")).deployment.number == 2
+    assert world.automation.deps.state(FunctionId("shop", "payroll")).deployment.number == 2
     assert await client_for(world, SHOP).status(f"/secret-changes/{change['id']}") == 404
 
 

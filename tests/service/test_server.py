@@ -209,7 +209,7 @@ def restricted_ports():
 async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, restricted_ports, tmp_path):
     issue(tmp_path)
     variables = {name.upper(): str(port) for name, port in restricted_ports.items()}
-    automation.foreign_events = None
+    automation.custom_events = None
     app = serve(**restricted_ports).app
     async with run_server(app, tmp_path, **variables) as server:
         (line,) = logged("listening")

@@ -154,7 +154,7 @@ async def test_ingress_checks_sizes(make_event, status, monkeypatch):
 async def test_control_plane_checks_attributes(make, mode, path):
     world = make(max_body_bytes=MAX_API_BYTES)
     world.automation.subscribers.put(MAIL, Subscription(json.dumps([{"type": PAID}])))
-    world.automation.is_pod_of = AsyncMock(return_value=True)
+    world.automation.lookups.is_pod_of = AsyncMock(return_value=True)
 
     responses = [await client_of(world).post_event(mode(PAID, note="x" * n), path) for n in (65_000, 65_500)]
 

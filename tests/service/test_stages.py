@@ -71,7 +71,7 @@ async def sweep(world, **elapsed):
 
 
 def arguments_of(world, name):
-    state = world.automation.state(FunctionId(*name.split("/")))
+    state = world.automation.deps.state(FunctionId(*name.split("/")))
     return function_args(state, state.applied, world.settings)
 
 
@@ -298,7 +298,7 @@ async def test_expired_stage_is_deleted_with_its_secrets(world):
     assert await sweep(world, minutes=1) == 1
 
     assert await list_stages(world) == {"acme": ["app"], "acme..pr-12": ["app"]}
-    assert world.automation.state(FunctionId("acme..pr-1", "mail")).is_gone
+    assert world.automation.deps.state(FunctionId("acme..pr-1", "mail")).is_gone
     assert not [name for name in map(str, world.secret_storage.values) if "acmepr1." in name]
     assert [name for name in map(str, world.secret_storage.values) if "acmepr12." in name]
 

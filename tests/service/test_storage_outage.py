@@ -22,7 +22,7 @@ async def test_custom_events_are_accepted_and_routed_without_the_storage(make):
     world = make()
     await world.deploy()
     world.automation.subscribers.put(FunctionId("tp1", "mail"), Subscription('[{"type": "order.paid"}]'))
-    world.automation.is_pod_of = AsyncMock(return_value=True)
+    world.automation.lookups.is_pod_of = AsyncMock(return_value=True)
     client = client_of(world)
     assert await client.status("/ready") == 200
 

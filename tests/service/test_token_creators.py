@@ -212,6 +212,7 @@ async def test_creation_and_revocation_are_audited_without_the_value(world):
     sink = GuardedSink(broker, CircuitBreaker(NEVER_OPEN))
     world.automation.audit_log.close()
     world.automation.audit_log = log = AuditLog(deps.objects, sink, lambda: None, deps.clock, deps.system)
+    world.create_app()
     parent, child = await create_chain(world, DAN, "parent", "child", tenant="acme..pr-*")
     assert (await create(world, ACME, tenant="shop")).status_code == 403
     await client_for(world).post("/tokens?dry_run=true", json={"name": "ci", "rights": ["read"]})

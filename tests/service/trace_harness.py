@@ -18,7 +18,7 @@ async def report_payment(world):
 
     async def report(name, end, ms, event_id, event_type, sender="", **fields):
         function = FunctionId(*name.split("/"))
-        if world.automation.state(function).is_gone:
+        if world.automation.deps.state(function).is_gone:
             world.specify(function=function, image="registry.test/other:1")
         source = f"io.knative.lambda/lambda-shop-{sender}" if sender else "gateway"
         event = {"id": event_id, "source": source, "type": event_type}

@@ -144,7 +144,7 @@ class Replica:
     def read(self):
         """Read the record, as each invocation does."""
         try:
-            self.automation.state(FUNCTION)
+            self.automation.deps.state(FUNCTION)
         except PlatformError:
             return
 
@@ -171,7 +171,9 @@ def _connect(platform, process):
         services=api,
         pod_logs=fakes.Pods(),
         jobs=Client(platform.replay_tests, network, _UNAVAILABLE, create="POST test", begin="PATCH test"),
-        turns=platform.turns.__getitem__,
+        token_storage=memory_stores.MemoryTokenStorage(),
+        secret_storage=memory_stores.MemorySecretStorage(),
+        task_cursor=platform.turns.__getitem__,
         subscriptions=None,
         functions=Client(Gateway(cluster), network, _UNAVAILABLE, probe="GET probe"),
         broker=fakes.Broker(),

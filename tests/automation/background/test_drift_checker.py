@@ -162,7 +162,7 @@ async def test_restore_waits_for_trigger(ready, minutes, action, why, world):
     world.services.trigger = lambda name: {"metadata": {"creationTimestamp": since}, **status}
     world.restart()
     world.ready()
-    restoration = await world.automation.plan_restoration(world.function)
+    restoration = world.automation.restorer.plan(world.function)
     assert (restoration.action, why in restoration.why, "receives no events" in restoration.why) == (
         action,
         True,

@@ -45,7 +45,7 @@ class Knative(Services):
         self.is_fixed, self.ping_sources = False, []
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
-        world.automation.observations._rollouts = world.parts.rollouts
+        world.automation.live_status._rollouts = world.parts.rollouts
         world.cleanup = create_stack_cleanup(world.parts, world.automation.process_observation)
         self.watch = RolloutWatcher(
             world.parts.rollouts, world.automation.process_observation, world.clock, self
@@ -347,7 +347,7 @@ def test_invalid_termination_text_is_isolated(make_world):
         knative.round(after=31)
     world.do(world.delete())
     assert "lifecycle.function.deleted" in world.flush_events()
-    assert world.automation.state(other).deployment.ready_at
+    assert world.automation.deps.state(other).deployment.ready_at
 
 
 def lose_service(world):

@@ -185,7 +185,7 @@ async def test_new_function_deploys_from_template(author, hello):
     page = await author.post(NEW, data={**form, "reason": "adds VAT"})
 
     assert_shows(page, "The first revision is building")
-    function = await hello.automation.describe(FunctionId("acme", "vat"))
+    function = await hello.automation.live_status.describe(FunctionId("acme", "vat"))
     wanted = function["configuration"]
     assert (page.url.path, function["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
     assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}

@@ -96,7 +96,7 @@ async def test_list_shows_states_filters_and_paginates(ann):
 async def summaries(hello):
     """Thirty functions that run: calls of p03 fail, and Ada has deployed p04."""
     hello.ready()
-    healthy = function_list.summary(hello.automation.state(hello.function))
+    healthy = function_list.summary(hello.automation.deps.state(hello.function))
     items = [{**healthy, "parser_id": f"p{number:02}"} for number in range(30)]
     failing = Condition(reason=Reason.CALLS_FAILED, title="2 calls failed", cause="KeyError: 'vat'")
     items[3]["status"] = {"state": "failing", "conditions": [failing.as_json()]}

@@ -38,8 +38,11 @@ async def fail_build(world):
 
 @pytest.fixture
 def one_follower(world):
-    """Limits logs to one reader at a time."""
-    world.automation.builds = BuildQueries(world.archive, world.logs, world.automation.state, max_followers=1)
+    """Limits logs to one reader at a time. It replaces the application, so request it before `client`."""
+    world.automation.builds = BuildQueries(
+        world.archive, world.logs, world.automation.deps.state, max_followers=1
+    )
+    world.create_app()
 
 
 async def test_lists_filters_and_reads_builds(world, client):
@@ -164,7 +167,7 @@ async def start_following(world, client, path):
 
 
 @pytest.mark.virtual_clock
-async def test_live_log_limits_readers_and_ends(world, client, one_follower):
+async def test_live_log_limits_readers_and_ends(world, one_follower, client):
     started, path = await start_build(world, LOG)
     reading = await start_following(world, client, path)
 
@@ -187,7 +190,7 @@ async def test_log_streams_end_on_drain(world, client):
 
 
 @pytest.mark.virtual_clock
-async def test_stalled_reader_is_disconnected(world, client, one_follower):
+async def test_stalled_reader_is_disconnected(world, one_follower, client):
     started, path = await start_build(world)
     endless, read, sent = MemoryStream([]), [], []
     endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")

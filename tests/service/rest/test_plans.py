@@ -158,12 +158,12 @@ async def test_approving_outdated_plan_returns_current_plan(client, world):
 async def test_later_event_supersedes_pending_plan(client, world):
     await deploy(world, "tp1/p1")
     plan_id = (await ask_to_delete(client)).removeprefix("/plans/")
-    assert await world.automation.read_plan_event(plan_id)
+    assert world.automation.deps.plans.read_event(plan_id)
 
     world.clock.forward(minutes=1)
     await world.send(world.build_start())
 
-    assert (await listed_names(client, "/plans"), await world.automation.read_plan_event(plan_id)) == (
+    assert (await listed_names(client, "/plans"), world.automation.deps.plans.read_event(plan_id)) == (
         [],
         None,
     )
