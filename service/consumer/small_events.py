@@ -24,6 +24,8 @@ from service.sent_events import parse_sent_event
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""
+_REJECTION_PAUSE_SECONDS: Final = 0.25
+"""A sender that retries at once would otherwise take the CPU time that empties its backlog."""
 _NO_BODY: Final = ((b"content-length", b"0"),)
 
 logger = logging.getLogger(__name__)
@@ -80,6 +82,7 @@ class SmallEventMiddleware:
             await self._ingress.publish(event, is_accepted=ACCEPTED_HEADER in headers)
         except Saturated as error:
             self._rejections.inc()
+            await asyncio.sleep(_REJECTION_PAUSE_SECONDS)
             response = error_response(error, context)
             status, fields, content = response.status_code, response.raw_headers, bytes(response.body)
         except PlatformError:

@@ -30,6 +30,8 @@ class DeadLetterService:
         folder.mkdir()
 
     async def route(self, scope, receive, send):
+        if scope["path"].startswith("/broker/backlogs/"):
+            return await Response(b'{"purged": 0}')(scope, receive, send)
         if scope["path"] != "/broker":
             self.asked.append(f"{scope['method']} {scope['path']}")
             return await self.app(scope, receive, send)
