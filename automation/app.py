@@ -52,7 +52,7 @@ from automation.function_lookups import FunctionLookups
 from automation.function_secrets import FunctionSecrets
 from automation.function_stacks import records
 from automation.functions import replies
-from automation.functions.inputs import BuildAdmitted, Observation, TrialEnded
+from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEnded
 from automation.functions.plan_summary import SummaryLine
 from automation.functions.state import FunctionState
 from automation.live_status import LiveStatus
@@ -61,7 +61,7 @@ from automation.logs.sources import BucketLogStore
 from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
 from automation.outbox import cloudevents
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, TRIALS, PeriodicTasks
+from automation.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
 from automation.provenance import ProvenanceQueries
 from automation.resources import Resources
 from automation.runs.dropped_records import DroppedRecords
@@ -362,7 +362,7 @@ class Automation:
         else:
             raise DependencyUnavailable("the control plane has not started yet")
 
-    def end_trial(self, function: FunctionId, ended: TrialEnded) -> bool:
+    def end_replay_test(self, function: FunctionId, ended: ReplayTestEnded) -> bool:
         """Record a replay test's verdict and wake the rollout watcher. Raises PlatformError."""
         changed = self.process_observation(function, ended)
         self.periodic_tasks.trigger_from_thread(ROLLOUTS)
@@ -426,7 +426,7 @@ class Automation:
         if reply.status in replies.ROLLED_OUT or (build_started and settings.pushes_images):
             self.periodic_tasks.trigger(ROLLOUTS)
         if reply.status == replies.HELD or (build_started and settings.pushes_images):
-            self.periodic_tasks.trigger(TRIALS)
+            self.periodic_tasks.trigger(REPLAY_TESTS)
 
     async def _delete_dead_letters(self, tenant_id: str) -> None:
         if self.purge_dead_letters:

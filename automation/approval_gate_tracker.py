@@ -12,9 +12,9 @@ from automation.threads import ThreadSafeCounter
 from components.settings import approval_rules
 from components.settings.approval_rules import GateSettings
 
-PARKED: Final = "parked"
+PENDING_APPROVAL: Final = "parked"
 APPROVED: Final = "approved"
-OUTCOMES: Final = (PARKED, APPROVED, EXPIRED, REJECTED)
+OUTCOMES: Final = (PENDING_APPROVAL, APPROVED, EXPIRED, REJECTED)
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -48,31 +48,31 @@ class ApprovalGates:
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver. Index the new pending plan, and count the outcome of the previous one."""
-        previous, current = old.parked, new.parked
+        previous, current = old.pending_approval, new.pending_approval
         if previous and (current is None or current.plan_id != previous.plan_id):
             self._pending_plans.erase_event(previous.plan_id)
             if outcome := _outcome(previous, new, event):
                 self._count(outcome, new.function, previous)
         if current and (previous is None or current.plan_id != previous.plan_id):
             self._pending_plans.add(new.function, current)
-            self._count(PARKED, new.function, current)
+            self._count(PENDING_APPROVAL, new.function, current)
 
-    def _count(self, outcome: str, function: FunctionId, parked: PendingApproval) -> None:
+    def _count(self, outcome: str, function: FunctionId, pending_approval: PendingApproval) -> None:
         self.counts.add(outcome)
         extra = {
             "kl_function": str(function),
-            "kl_event_id": parked.id,
-            "kl_plan_id": parked.plan_id,
-            "kl_gates": ",".join(parked.rules),
+            "kl_event_id": pending_approval.id,
+            "kl_plan_id": pending_approval.plan_id,
+            "kl_gates": ",".join(pending_approval.rules),
         }
         _LOG.info("plan at an approval gate was %s", outcome, extra=extra)
 
 
-def _outcome(parked: PendingApproval, state: FunctionState, event: Event | None) -> str:
+def _outcome(pending_approval: PendingApproval, state: FunctionState, event: Event | None) -> str:
     """Return the outcome of a plan that is no longer pending, or "" if it was superseded."""
-    if isinstance(event, FunctionEvent) and event.meta.plan_id == parked.plan_id:
+    if isinstance(event, FunctionEvent) and event.meta.plan_id == pending_approval.plan_id:
         return APPROVED
     plan_replies = (
-        reply for reply in reversed(state.handled) if reply.fields.get("plan_id") == parked.plan_id
+        reply for reply in reversed(state.handled) if reply.fields.get("plan_id") == pending_approval.plan_id
     )
     return next((reply.status for reply in plan_replies if reply.status in (EXPIRED, REJECTED)), "")

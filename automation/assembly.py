@@ -59,9 +59,9 @@ from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
-from automation.functions.inputs import ImageScanned, TrialEnded
+from automation.functions.inputs import ImageScanned, ReplayTestEnded
 from automation.metering.records import HOUR, STORE_SECONDS
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
+from automation.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.renewals import RENEWAL_SECONDS, ApplyObservation
@@ -214,7 +214,7 @@ def create_reconciler(deps: Dependencies, apply: ApplyObservation) -> Reconciler
 
 
 def create_replay_test_watcher(
-    deps: Dependencies, apply: Callable[[FunctionId, TrialEnded], bool]
+    deps: Dependencies, apply: Callable[[FunctionId, ReplayTestEnded], bool]
 ) -> ReplayTestWatcher:
     """Return the task that runs replay tests."""
     return ReplayTestWatcher(
@@ -286,7 +286,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         now=clock,
     )
     rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
-    trials = create_replay_test_watcher(deps, automation.end_trial)
+    replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
@@ -312,7 +312,12 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         ),
         PeriodicTask("invocation history", automation.records.store_histories, HISTORY_SECONDS),
         PeriodicTask(RUNS, jobs.run_once, RUN_SECONDS),
-        PeriodicTask(TRIALS, trials.run_once, REPLAY_TEST_POLL_SECONDS, trials.next_interval),
+        PeriodicTask(
+            REPLAY_TESTS,
+            replay_test_watcher.run_once,
+            REPLAY_TEST_POLL_SECONDS,
+            replay_test_watcher.next_interval,
+        ),
         PeriodicTask("durable runs", automation.durable_runs.run_once, DURABLE_SECONDS),
         PeriodicTask("drift", automation.drift.run_once, DRIFT_SECONDS),
         PeriodicTask(

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Kind, OutboxEvent
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRejected, GuardedSink
 from automation.periodic_tasks import ShouldStop
@@ -137,7 +137,7 @@ class AuditLog:
         }
         event = OutboxEvent(
             id=key.rpartition("/")[2],
-            type=f"{NEWER}notification.audit.change",
+            type=f"{TYPE_PREFIX}notification.audit.change",
             at=now,
             data=data,
             kind=Kind.AUDIT,

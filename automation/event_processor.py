@@ -120,7 +120,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
             record = _read_record(event, deps)
         before = _current_state(record, now)
         event = event_admission.check_with_state(event, before, deps, has_record=record.is_known)
-        is_new, pending_approval = not before.has_handled(meta), before.parked
+        is_new, pending_approval = not before.has_handled(meta), before.pending_approval
         request = EventInput(event=event, superseded=superseded)
         if is_new:
             before, request = _enrich_request(before, request, deps)
@@ -309,7 +309,7 @@ def _enrich_request(
 
     Raises PlatformError.
     """
-    event, settings, pending_approval = request.event, deps.settings, state.parked
+    event, settings, pending_approval = request.event, deps.settings, state.pending_approval
     meta = event.meta
     if isinstance(event, BuildFailed):
         event = _with_pod_events(event, deps.builds)
@@ -320,7 +320,7 @@ def _enrich_request(
     if isinstance(event, BuildComplete):
         state, event = _verify_build_result(state, event, deps.images, settings)
     if meta.plan_id:  # the approved plan is no longer pending
-        state = replace(state, parked=None)
+        state = replace(state, pending_approval=None)
     queue = (
         deps.build_queue.read_for_new_build(event.function.third_party_id)
         if isinstance(event, BuildRequest)
@@ -338,7 +338,7 @@ def _enrich_request(
         differing_calls=deps.gates.max_differing_invocations(state.function),
         scan_policy=settings.scans,
         architecture=settings.functions.architecture,
-        parked_by=pending_approval.by
+        requested_by=pending_approval.by
         if pending_approval and pending_approval.plan_id == meta.plan_id
         else "",
         awaited=deps.open_runs.revisions(state.function) if may_evict_revision else frozenset(),
@@ -432,11 +432,11 @@ def _prepare_build_context(
     """Prepare the build context, and look up an image that differs only in its code."""
     with deps.tracer.span("prepare context"):
         prepared = preparation.prepare(code, deps.store, deps.settings, deps.wrappers, deps.images)
-    base_hash = prepared.build.below_code
+    base_hash = prepared.build.base_layers_hash
     if base_hash and not reused_images.is_reusable(state.built, base_hash, now):
         with deps.tracer.span("find image"):
             reusable_image = deps.built_images.find(state.function.third_party_id, base_hash)
-        return replace(prepared, build=replace(prepared.build, alike=reusable_image))
+        return replace(prepared, build=replace(prepared.build, similar_image=reusable_image))
     return prepared
 
 
@@ -467,7 +467,9 @@ def _schedule_build(
             extra = {"kl_function": str(state.function), "kl_error": str(error)}
             _LOG.warning("cannot reuse an image; falling back to a full build", extra=extra)
             assert request.build
-            full_build = replace(request.build, in_full=True, unfit=isinstance(error, NotReplaceable))
+            full_build = replace(
+                request.build, in_full=True, needs_full_build=isinstance(error, NotReplaceable)
+            )
             request = replace(request, build=full_build)
             state, commands = state_machine.decide(before, request, deps.clock())
     assert state.build
@@ -583,7 +585,7 @@ def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> N
         replaced = rollouts.replace_instances(change.state, change.now, deps.settings.rollout)
         change = replace(change, state=replaced)
     record, state, settings = change.record, change.state, deps.settings
-    if state.trial and state.trial.is_running and state.trial != record.state.trial:
+    if state.replay_test and state.replay_test.is_running and state.replay_test != record.state.replay_test:
         # The Job is created first, so that a recorded replay test always has one.
         deps.jobs.create(replay_test_job(state, settings))
     for observer in deps.observers:

@@ -259,7 +259,7 @@ class LiveStatus:
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
         delivery = self._settings.delivery
         own = group_by_trigger(delivery.event_types, is_shared=delivery.eventing_shared_triggers)
-        names = [naming.FOREIGN_EVENTS_TRIGGER, *own]
+        names = [naming.CUSTOM_EVENTS_TRIGGER, *own]
         return await _or_default(
             self._readers.run(partial(self._triggers.find_unready, names), requester()), []
         )
@@ -337,7 +337,9 @@ class LiveStatus:
         if build and is_slow and state.has_job and (reason := self._job_runs.pending_reason(build.job_name)):
             description["build"]["waits"] = reason
         is_waiting = (
-            state.trial and state.trial.is_running and now - state.trial.began_at >= TYPICAL_START_TIME
+            state.replay_test
+            and state.replay_test.is_running
+            and now - state.replay_test.began_at >= TYPICAL_START_TIME
         )
         if is_waiting and (reason := self._job_runs.pending_reason(replay_test_job_name(state))):
             description["trial"]["waits"] = reason

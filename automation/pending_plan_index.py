@@ -174,7 +174,7 @@ class PendingPlanIndex:
         self, entry: _IndexEntry, state: FunctionState | None, now: datetime.datetime
     ) -> dict[str, Any] | None:
         """Return the list entry of a plan, or None if it is no longer pending."""
-        pending = state and approval_policy.with_expiry(state, now).parked
+        pending = state and approval_policy.with_expiry(state, now).pending_approval
         # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
         if pending and _object_name(entry.function, pending) == entry.name:
             return {**vars(entry.function), **pending.as_json()}

@@ -23,7 +23,7 @@ BUILDS: Final = "turns"
 LOGS: Final = "logs"
 RUNS: Final = "runs"
 SCANS: Final = "scans"
-TRIALS: Final = "trials"
+REPLAY_TESTS: Final = "trials"
 """Names of the tasks that events can trigger."""
 
 ShouldStop = Callable[[], bool]

@@ -180,14 +180,18 @@ class Planner:
         """Record that a plan is no longer pending, and return it. None if `transform` changes nothing."""
 
         def message(state: FunctionState) -> str:
-            return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
+            return (
+                f"{state.pending_approval.type} {state.pending_approval.id}: {outcome}"
+                if state.pending_approval
+                else outcome
+            )
 
         stack = records.find_stack(self.stacks, function)
         states = records.rewrite(self.stacks, self.settings, stack, transform, message, self.system)
         if states is None:
             return None
         self.gates.after(*states, None)
-        return states[0].parked
+        return states[0].pending_approval
 
 
 class PlannedEvent:
@@ -216,7 +220,7 @@ class PlannedEvent:
         self.reply = with_url(reply, state, planner.settings)
         """The reply that the event would get."""
         if reply.status == replies.HELD:
-            state = decide(before, replace(request, passes_trial=True), now)[0]
+            state = decide(before, replace(request, passes_replay_test=True), now)[0]
         self.state = state
         """The state after the event."""
         updates = any(isinstance(command, ApplyStack) for command in commands)
@@ -295,11 +299,11 @@ class PlannedEvent:
         return not history_settings_of(old, self.planner.settings).off
 
     def _replay_test_lines(self) -> list[SummaryLine]:
-        event, replay_test = self.request.event, self.before.trial
+        event, replay_test = self.request.event, self.before.replay_test
         if self.why_tests_end and self.request.differing_calls is not None:
             text = f"replay tests can no longer evaluate the function: {self.why_tests_end}"
             return [SummaryLine(about="calls", text=text, attention=True)]
-        if isinstance(event, FunctionPromote) and event.trial and replay_test:
+        if isinstance(event, FunctionPromote) and event.replay_test and replay_test:
             text = replay_test.verdict.text if replay_test.verdict else "the replay test has not finished"
             return [SummaryLine(about="calls", text=text, attention=self.plan.harmed > 0)]
         is_required = self.request.differing_calls is not None or getattr(event, "tries", False)
@@ -442,18 +446,20 @@ def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
         planned.planner.plans.add(before.function, existing)
         return Decision(before, (send_reply,))
     message = f"{pending.type} {pending.id}: pending approval"
-    return Decision(replace(before, parked=pending), (ApplyStack(message=message, records=True), send_reply))
+    return Decision(
+        replace(before, pending_approval=pending), (ApplyStack(message=message, records=True), send_reply)
+    )
 
 
 def _count_regressions(before: FunctionState, after: FunctionState) -> float:
     """Return the regressions of the replay test that a promotion overrides. Infinite if unfinished."""
-    replay_test = before.trial
+    replay_test = before.replay_test
     if not (
         replay_test
         and replay_test.is_open
-        and after.trial
-        and after.trial.id == replay_test.id
-        and after.trial.revision
+        and after.replay_test
+        and after.replay_test.id == replay_test.id
+        and after.replay_test.revision
     ):
         return 0
     return replay_test.verdict.regressions if replay_test.verdict else math.inf

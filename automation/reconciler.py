@@ -91,7 +91,7 @@ class Reconciler:
         needs_update = snapshot.is_unfinished or (
             not awaits_renewal and self._has_resource_mismatch(state, snapshot)
         )
-        is_testing = state is not None and state.trial is not None and state.trial.is_running
+        is_testing = state is not None and state.replay_test is not None and state.replay_test.is_running
         has_waited = self._out_of_date.get(stack.name) == snapshot.version or stack.name in self._failed
         self._failed.discard(stack.name)
         if not (needs_update or is_testing):
@@ -105,7 +105,7 @@ class Reconciler:
     def _repair(
         self, stack: StackEntry, snapshot: Snapshot, state: FunctionState | None, *, needs_update: bool
     ) -> None:
-        if state and state.trial and state.trial.is_running:
+        if state and state.replay_test and state.replay_test.is_running:
             # The Job is created before it is recorded, and is deleted if recording takes minutes.
             self._jobs.create(replay_test_job(state, self._settings))
         if state and needs_update:

@@ -18,7 +18,7 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pod_status
 from automation.functions.error_texts import NOT_RUN_PREFIX
-from automation.functions.inputs import TrialEnded
+from automation.functions.inputs import ReplayTestEnded
 from automation.functions.program import history_settings_of, replay_test_job_name
 from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
 from automation.functions.state import FunctionState
@@ -27,8 +27,8 @@ from automation.periodic_tasks import Isolated
 from automation.runs.invocation_history import InvocationHistory, InvocationRecord, select_samples
 from automation.runs.record import user_frames
 from automation.settings import AutomationSettings
-from components.manifests import trial as manifests
-from components.manifests.trial import CALLER, GUARD, NEW, OLD
+from components.manifests import replay_test as manifests
+from components.manifests.replay_test import CALLER, GUARD, NEW, OLD
 from components.settings.approval_rules import REPLAY_TEST_INVOCATIONS
 from monitor.trial.comparison import FAILS
 
@@ -56,7 +56,7 @@ class ReplayTestWatcher:
         invocation_history: InvocationHistory,
         clock: Callable[[], datetime.datetime],
         get_state: Callable[[FunctionId], FunctionState],
-        apply: Callable[[FunctionId, TrialEnded], bool],
+        apply: Callable[[FunctionId, ReplayTestEnded], bool],
     ) -> None:
         self._settings = settings
         self._invocation_history = invocation_history
@@ -85,7 +85,7 @@ class ReplayTestWatcher:
 
     def _step(self, job: Json) -> None:
         name, state = job["metadata"]["name"], self._get_state(FunctionId.from_labels(job))
-        replay_test = state.trial if replay_test_job_name(state) == name else None
+        replay_test = state.replay_test if replay_test_job_name(state) == name else None
         if (
             replay_test is None
             and _is_suspended(job)
@@ -97,7 +97,8 @@ class ReplayTestWatcher:
             if verdict is None:
                 return
             self._apply(
-                state.function, TrialEnded(id=replay_test.id, verdict=verdict, policy=self._settings.rollout)
+                state.function,
+                ReplayTestEnded(id=replay_test.id, verdict=verdict, policy=self._settings.rollout),
             )
         self._cluster.delete(name)
 
@@ -176,7 +177,7 @@ class ReplayTestWatcher:
 
     def _process_report(self, report: Json | None, state: FunctionState) -> Verdict:
         """Store the report of `monitor.trial.caller` and return its verdict."""
-        assert state.trial is not None
+        assert state.replay_test is not None
         if report is None:
             return Verdict(failure=f"{NOT_RUN_PREFIX}its report is missing")
         if unresponsive := report.get("silent"):
@@ -189,7 +190,7 @@ class ReplayTestWatcher:
             frames = user_frames(result.pop("stack"))
             if frames and result["kind"] == FAILS:
                 result["what"] += f" in {frames[-1].file}, line {frames[-1].line}"
-        self._invocation_history.save_report(state.function, {"id": state.trial.id, "calls": results})
+        self._invocation_history.save_report(state.function, {"id": state.replay_test.id, "calls": results})
         return Verdict(
             groups=group_findings((result["kind"], result["what"]) for result in results),
             slower=report["slower"],

@@ -60,7 +60,7 @@ class FunctionTriggers:
         For a function with subscriptions, the platform's Trigger for custom events is also checked.
         """
         names = [function.name]
-        names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
+        names += [naming.CUSTOM_EVENTS_TRIGGER] if takes_others else []
         problem = next(filter(None, map(self._check_trigger, names)), None)
         (self.unreachable.add if problem else self.unreachable.discard)(function)
         return problem
@@ -78,7 +78,7 @@ class FunctionTriggers:
 
     def require_subscriptions(self) -> None:
         """Raise DependencyUnavailable while the Broker would drop custom events."""
-        if problem := self._check_cached(naming.FOREIGN_EVENTS_TRIGGER):
+        if problem := self._check_cached(naming.CUSTOM_EVENTS_TRIGGER):
             raise DependencyUnavailable(f"custom events cannot be delivered: {problem.why}")
 
     def find_unready(self, names: Iterable[str]) -> list[str]:

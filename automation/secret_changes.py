@@ -30,7 +30,7 @@ class Status(enum.StrEnum):
 
     PLANNED = "planned"
     """The result of a dry run."""
-    PARKED = "parked"
+    PENDING_APPROVAL = "parked"
     """Pending approval. No function can read the new values."""
     APPLYING = "applying"
     RESTARTING = "restarting"
@@ -136,7 +136,7 @@ class SecretChange:
 
     def is_pending(self, now: datetime.datetime) -> bool:
         """Return whether it can be approved or rejected."""
-        return self.status is Status.PARKED and now < self.expires_at
+        return self.status is Status.PENDING_APPROVAL and now < self.expires_at
 
 
 @dataclass(frozen=True)

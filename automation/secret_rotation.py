@@ -17,7 +17,7 @@ from automation.audit_log import AuditEntry, AuditLog
 from automation.dependencies import Dependencies
 from automation.errors import ApprovalDenied, DeployFailed, Fault, InvalidEvent, PlatformError, StackBusy
 from automation.events.model import EventMeta, FunctionId, FunctionRestart, Reply, Sender
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.function_secrets import FunctionSecrets, secret_name_of
 from automation.functions import approval_policy, rollouts
 from automation.functions.approval_policy import ApprovalOutcome
@@ -200,11 +200,13 @@ class SecretRotation:
 
     async def _park(self, change: SecretChange) -> SecretChange:
         expires_at = change.at + datetime.timedelta(seconds=self._deps.gates.expiry_seconds)
-        parked = replace(change, status=Status.PARKED, expires_at=expires_at)
-        await self._record(None, parked, "secret.request")
-        await self._run(change.owner, partial(self._deps.plans.add, parked.gated[0], parked.approval))
-        self._deps.gates.counts.add(approval_gate_tracker.PARKED)
-        return parked
+        pending_approval = replace(change, status=Status.PENDING_APPROVAL, expires_at=expires_at)
+        await self._record(None, pending_approval, "secret.request")
+        await self._run(
+            change.owner, partial(self._deps.plans.add, pending_approval.gated[0], pending_approval.approval)
+        )
+        self._deps.gates.counts.add(approval_gate_tracker.PENDING_APPROVAL)
+        return pending_approval
 
     async def _apply(self, old: SecretChange | None, change: SecretChange) -> SecretChange:
         change = replace(change, status=Status.APPLYING)
@@ -218,7 +220,11 @@ class SecretRotation:
         def supersede() -> None:
             for marker in list(self._store.list_open(prefix)):
                 change = self._store.find(marker.id)
-                if change and change.status is Status.PARKED and (not keys or {*keys} & {*change.keys}):
+                if (
+                    change
+                    and change.status is Status.PENDING_APPROVAL
+                    and (not keys or {*keys} & {*change.keys})
+                ):
                     self._store.replace(change, replace(change, status=Status.SUPERSEDED))
 
         await self._threads.run(supersede, requester(prefix.partition("/")[0]))
@@ -270,7 +276,7 @@ class SecretRotation:
 
     async def _next_step(self, change: SecretChange, now: datetime.datetime) -> SecretChange:
         """Act on a change's status, and return the change as it is afterwards."""
-        if change.status is Status.PARKED:
+        if change.status is Status.PENDING_APPROVAL:
             return replace(change, status=Status.EXPIRED)
         if change.status is Status.APPLYING:
             await self._activate(change)
@@ -351,7 +357,7 @@ def restart_event(change: SecretChange, function: FunctionId, *, dry_run: bool =
     meta = EventMeta(
         id=f"{change.id}-{step}",
         source=SOURCE,
-        type=f"{NEWER}command.function.deploy",
+        type=f"{TYPE_PREFIX}command.function.deploy",
         correlation_id=change.id,
         sender=Sender(name=change.by, also=change.senders),
         dry_run=dry_run,

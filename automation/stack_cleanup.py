@@ -123,7 +123,7 @@ class StackCleanup:
         snapshot = self._stacks.outputs(stack.name)
         if (state := snapshot.state()) is None:
             return False
-        is_tombstone_expired = state.parked is None and deployment_transitions.is_tombstone_expired(
+        is_tombstone_expired = state.pending_approval is None and deployment_transitions.is_tombstone_expired(
             state, now
         )
         self._function_list.cache_summary(stack, state)  # so that lists do not have to read it
@@ -140,8 +140,8 @@ class StackCleanup:
         current = approval_policy.with_expiry(state, now)
         if current is not state and self._expire(state.function):
             return True
-        if current.parked:
-            self._plans.add(state.function, current.parked)
+        if current.pending_approval:
+            self._plans.add(state.function, current.pending_approval)
         if report := lost_build_event(state, now, jobs):
             (self._report_build or self._builds.report)(report)
             _LOG.warning(
@@ -158,5 +158,5 @@ class StackCleanup:
 
 def _is_settled(state: FunctionState) -> bool:
     """Return whether a stack needs no work until its function changes."""
-    has_pending_work = state.parked is not None or (state.build is not None and state.build.is_live)
+    has_pending_work = state.pending_approval is not None or (state.build is not None and state.build.is_live)
     return not has_pending_work and state.phase is not Phase.ABSENT and state.deleted_at is None

@@ -48,7 +48,7 @@ def fake_knative(client: Client, namespace: str, *, has_triggers: bool = True) -
 def create_platform_triggers(client: Client, namespace: str) -> None:
     """Create the control plane's own Triggers, and mark them as ready."""
     path = TRIGGERS.format(namespace)
-    for name in (naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)):
+    for name in (naming.CUSTOM_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)):
         subscriber = {"uri": "http://none.invalid"}
         manifest = trigger(
             name=name, namespace=namespace, labels={}, broker="none", attributes=None, subscriber=subscriber

@@ -15,7 +15,7 @@ from tests.runtimes.toolchains import toolchains
 from tests.trials.shop import bank, orders
 from tests.trials.workbench import Workbench, verdict
 
-TRIALS = 300
+REPLAY_TESTS = 300
 NONDETERMINISTIC = (
     "session",
     "ticket",
@@ -37,7 +37,7 @@ def false_alarms(work: Path) -> dict[str, int]:
         names = [name for name in NONDETERMINISTIC if not bench.missing(name)]
         calls = {name: bench.kept(name, orders(100), HistorySettings(requests=True)) for name in names}
         counts: collections.Counter[str] = collections.Counter()
-        for number in range(TRIALS):
+        for number in range(REPLAY_TESTS):
             name = names[number % len(names)]
             outcome = verdict(bench.report(name, calls[name]))
             counts[outcome if outcome == "same" else f"{outcome} ({name})"] += 1
@@ -71,5 +71,5 @@ if __name__ == "__main__":
         publish(
             "trials",
             {"more_us_a_call": costs_us(Path(folder)), "unchanged_code": false_alarms(Path(folder))},
-            {"more_us_a_call": "<= 7", "unchanged_code": f"at most 1 of {TRIALS} not the same"},
+            {"more_us_a_call": "<= 7", "unchanged_code": f"at most 1 of {REPLAY_TESTS} not the same"},
         )

@@ -31,7 +31,7 @@ from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
 from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS, SIZES, amqp_host
 from components.manifests.service import NAME as SERVICE
-from components.manifests.service import foreign_events_url
+from components.manifests.service import custom_events_url
 from components.manifests.service_image import BASE_IMAGE, ServiceImageArgs
 from components.network import NetworkArgs
 from components.observability import ObservabilityArgs
@@ -324,7 +324,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         rabbitmq_cluster=args.rabbitmq.cluster,
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
-        foreign_events_uri=foreign_events_url(args.namespace) if args.capacity else "",
+        foreign_events_uri=custom_events_url(args.namespace) if args.capacity else "",
         keeps_refused=stores_rejected_events(args),
     )
 

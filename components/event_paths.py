@@ -4,7 +4,7 @@ from typing import Final
 
 EVENT_PATHS: Final = ("/", "/events", "/cloud-events", "/cloudevents", "/build")
 """Paths of the control plane that receive events, with the aliases that older senders use."""
-FOREIGN_EVENTS_PATH: Final = "/foreign-events"
+CUSTOM_EVENTS_PATH: Final = "/foreign-events"
 """The path that receives all of the Broker's events and routes them to their subscribers."""
 BUILD_RESULTS_PATH: Final = "/build-results"
 """The path that receives the results of isolated builds from their monitors."""

@@ -423,7 +423,7 @@ def role_name(actor: str, environment: str) -> str:
     return f"knative-lambda-{actor}-{environment}"
 
 
-FOREIGN_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
+CUSTOM_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
 """Name of the Trigger that delivers all events that functions can subscribe to."""
 COMMANDS_TRIGGER: Final = "knative-lambda-commands"
 INVOCATIONS_TRIGGER: Final = "knative-lambda-invocations"

@@ -31,7 +31,7 @@ from automation.events.configuration import (
 from automation.events.field_readers import Fields
 from automation.events.function_spec.settings import http_settings
 from automation.events.http_binding import STRUCTURED
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.logs.lines import parse_message
 from automation.source import (
     go,
@@ -220,7 +220,7 @@ def build_invocation(data: Any) -> dict[str, Any]:
         "specversion": "1.0",
         "id": str(uuid.uuid4()),
         "source": "kn-lambda",
-        "type": f"{NEWER}invoke.sync",
+        "type": f"{TYPE_PREFIX}invoke.sync",
         "data": {
             "payload": base64.b64encode(data).decode() if is_bytes else data,
             "isBase64Encoded": is_bytes,

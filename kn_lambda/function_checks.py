@@ -75,7 +75,7 @@ def validate_locally(folder: Path, stage: str = "") -> list[str]:
 def _validate(manifest: Manifest) -> list[str]:
     from automation.errors import InvalidEvent
     from automation.events.parser import parse
-    from automation.events.types import NEWER
+    from automation.events.types import TYPE_PREFIX
 
     uploaded_source = {"type": "s3", "s3": {"bucket": "code", "key": "code.tar.gz"}}
     spec = {"source": uploaded_source, **manifest.merge_spec()}
@@ -84,7 +84,7 @@ def _validate(manifest: Manifest) -> list[str]:
         "specversion": "1.0",
         "id": "dev",
         "source": "dev",
-        "type": f"{NEWER}command.service.update",
+        "type": f"{TYPE_PREFIX}command.service.update",
     }
     try:
         parse(

@@ -26,7 +26,7 @@ def wait(
     deadline: float,
     output: Output,
     build: str = "",
-    trial: str = "",
+    replay_test_id: str = "",
     *,
     turn: bool = False,
 ) -> dict[str, Any]:
@@ -59,8 +59,8 @@ def wait(
         previous = response if "etag" in response.headers else None
         function = response.json()
         condition, replay_test = (
-            deployment_outcome(function, revision, build, trial),
-            matching_replay_test(function, build, trial),
+            deployment_outcome(function, revision, build, replay_test_id),
+            matching_replay_test(function, build, replay_test_id),
         )
         if replay_test.get("verdict") and not (has_verdict or turn):
             has_verdict = True

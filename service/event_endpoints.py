@@ -29,9 +29,9 @@ from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_ty
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.size_limits import MAX_MESSAGE_BYTES
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.requesters import act_as, requester
-from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.event_paths import CUSTOM_EVENTS_PATH, EVENT_PATHS, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import start_source
 from service import strict_json
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
@@ -47,7 +47,7 @@ from service.route_policy import BROKER_ONLY, Port
 from service.routing import Endpoint, Ports
 from service.sent_events import OBSERVED_TYPES, read_type
 
-_RESPONSE_TYPE_PREFIX: Final = f"{NEWER}response."
+_RESPONSE_TYPE_PREFIX: Final = f"{TYPE_PREFIX}response."
 """Prefix of the types of function responses, which are only counted."""
 
 HOLDS_EVENTS_HEADER: Final = f"ce-{HOLDS_EVENTS}".encode()
@@ -70,7 +70,7 @@ class UnsubscribedEventMiddleware:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Acknowledge an event that has no subscribers, or pass the request to the application."""
-        is_delivery = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
+        is_delivery = scope.get("path") == CUSTOM_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
         if not is_delivery or not self._has_no_subscribers(scope):
             await self._app(scope, receive, send)
             return
@@ -112,7 +112,7 @@ class EventEndpoints:
         return [
             *(Endpoint("POST", path, self._receive_event) for path in EVENT_PATHS),
             *(Endpoint("OPTIONS", path, self._handshake) for path in handshake_paths),
-            Endpoint("POST", FOREIGN_EVENTS_PATH, self._receive_custom_event),
+            Endpoint("POST", CUSTOM_EVENTS_PATH, self._receive_custom_event),
             Endpoint("POST", START_EVENTS_PATH, self._receive_start_event),
             Endpoint("GET", FUNCTION_DELIVERY_PATH, self._describe_delivery),
             Endpoint("POST", "/functions/{third_party_id}/{parser_id}", self._invoke_function),
@@ -283,7 +283,7 @@ def _build_invocation_event(tenant: str, function: str, body: bytes) -> bytes:
         "specversion": "1.0",
         "id": str(uuid4()),
         "source": start_source(tenant),
-        "type": f"{NEWER}invoke.sync",
+        "type": f"{TYPE_PREFIX}invoke.sync",
         "subject": f"{tenant}/{function}",
         "data": {"payload": payload},
     }

@@ -28,7 +28,7 @@ from automation.events.model import (
 )
 from automation.events.parser import NOTICE_TYPES, metric_label
 from automation.functions import replies
-from automation.functions.approval_policy import PARKED
+from automation.functions.approval_policy import PENDING_APPROVAL
 from automation.functions.replies import ACCEPTED
 from automation.ports import NULL_TRACER, Span, Tracer
 from automation.requesters import acting_as, requester
@@ -142,7 +142,7 @@ class CloudEventHandler:
             context.add_ids(header_attributes(dict(pairs)))
             raise
         event, reply = await self.process(incoming, context)
-        if reply.status == PARKED:
+        if reply.status == PENDING_APPROVAL:
             await self.store_plan_event(reply, serialize_message(pairs, body))
         if reply.answer:
             return EventResponse(reply.answer.status, dict(reply.answer.headers), reply.answer.body)

@@ -24,7 +24,7 @@ from automation.events.model import (
     Reply,
 )
 from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS, metric_label
-from automation.functions.approval_policy import PARKED
+from automation.functions.approval_policy import PENDING_APPROVAL
 from automation.functions.replies import REFUSED
 from components.manifests.function import START_EVENT
 from service import VERSION
@@ -202,7 +202,7 @@ class Metrics(RequestMetrics):
 
     def count_outcome(self, event: Event, reply: Reply) -> None:
         """Count an event's result. A duplicate counts only as a duplicate, and a no-op not at all."""
-        if event.meta.dry_run or reply.status == PARKED:
+        if event.meta.dry_run or reply.status == PENDING_APPROVAL:
             return
         if reply.repeated:
             self.duplicates.labels(metric_label(event.meta.type)).inc()

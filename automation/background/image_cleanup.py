@@ -111,7 +111,9 @@ class ImageCleanup:
                 continue
             # The replies to earlier events name images that the function no longer needs.
             record = {**json.loads(snapshot.outputs[serialization.RECORD]), "handled": None}
-            pending = self._plans.read_event(state.parked.plan_id) if state.parked else None
+            pending = (
+                self._plans.read_event(state.pending_approval.plan_id) if state.pending_approval else None
+            )
             yield json.dumps(record) + (pending or b"").decode(), self._own_images.find_in(state)
         yield " ".join(self._built_images.list_reusable(now)), frozenset()
         for workload in self._workloads.list_all():

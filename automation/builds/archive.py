@@ -319,11 +319,11 @@ class BuiltImages:
     def __init__(self, objects: ObjectStore) -> None:
         self._objects = objects
 
-    def find(self, third_party_id: str, below_code: str) -> BuiltImage | None:
+    def find(self, third_party_id: str, base_layers_hash: str) -> BuiltImage | None:
         """Return a tenant's latest image whose base layers have this hash."""
         try:
-            body = self._objects.get(_key(third_party_id, below_code))
-            return _parse_built_image(body, below_code) if body else None
+            body = self._objects.get(_key(third_party_id, base_layers_hash))
+            return _parse_built_image(body, base_layers_hash) if body else None
         except (PlatformError, ValueError, KeyError) as error:
             _LOG.warning("failed to look up earlier images", extra={"kl_error": str(error)})
             return None
@@ -349,15 +349,17 @@ class BuiltImages:
             return
         body = json.dumps({"image": built.image, "began_at": built.began_at.isoformat()}).encode()
         try:
-            self._objects.put(_key(new.function.third_party_id, built.below_code), body, "application/json")
+            self._objects.put(
+                _key(new.function.third_party_id, built.base_layers_hash), body, "application/json"
+            )
         except PlatformError as error:
             _LOG.warning("failed to record an image for reuse", extra={"kl_error": str(error)})
 
 
-def _parse_built_image(body: bytes, below_code: str) -> BuiltImage:
+def _parse_built_image(body: bytes, base_layers_hash: str) -> BuiltImage:
     record = json.loads(body)
     began_at = datetime.datetime.fromisoformat(record["began_at"])
-    return BuiltImage(below_code=below_code, began_at=began_at, image=record["image"])
+    return BuiltImage(base_layers_hash=base_layers_hash, began_at=began_at, image=record["image"])
 
 
 def _key(third_party_id: str, base_layers_hash: str) -> str:

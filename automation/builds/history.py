@@ -122,7 +122,7 @@ def _reuse_log(state: FunctionState) -> bytes:
     """Return the log of a build that reuses an image. It is empty for other builds."""
     if state.reuse is None:
         return b""
-    compiled = state.built is not None and state.built.below_code.startswith(
+    compiled = state.built is not None and state.built.base_layers_hash.startswith(
         image_layers.COMPILED_HASH_PREFIX
     )
     return f"{image_layers.reuse_message(state.reuse.image, compiled=compiled)}\n".encode()

@@ -525,21 +525,23 @@ def _describe_build(
         handler=context.handler,
         deadline_seconds=settings.build.deadline_seconds,
         location=location,
-        below_code=_base_layers_hash(context, settings),
+        base_layers_hash=_base_layers_hash(context, settings),
     )
 
 
 def _base_layers_hash(context: build_context.BuildContext, settings: AutomationSettings) -> str:
     """Hash everything that determines an image except its code. Empty if it cannot be reused."""
-    if not (context.below_code and settings.reuses_images):
+    if not (context.base_layers_hash and settings.reuses_images):
         return ""
     build_settings = settings.build.executor_image, settings.functions.architecture, settings.image_repository
     # Images from before the isolation may have layers that another tenant put into the shared cache.
     isolation = ("isolated",) if settings.tenants.isolation else ()
-    prefix = COMPILED_HASH_PREFIX if context.below_code.startswith(COMPILED_HASH_PREFIX) else ""
+    prefix = COMPILED_HASH_PREFIX if context.base_layers_hash.startswith(COMPILED_HASH_PREFIX) else ""
     return (
         prefix
-        + hashlib.sha256("\n".join((context.below_code, *build_settings, *isolation)).encode()).hexdigest()
+        + hashlib.sha256(
+            "\n".join((context.base_layers_hash, *build_settings, *isolation)).encode()
+        ).hexdigest()
     )
 
 

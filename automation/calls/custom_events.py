@@ -56,7 +56,7 @@ from automation.events.model import (
 )
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.tenant_checks import translate_violations
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.outbox.cloudevents import Message, structured
 from automation.outbox.outbox import EventRejected, EventSink
 from automation.periodic_tasks import ShouldStop
@@ -153,8 +153,8 @@ class CustomEventRouter:
         subscriptions, configuration = dict(self._subscribers.subscriptions), event.configuration
         current = subscriptions.get(event.function, Subscription())
         subscriptions[event.function] = Subscription(
-            configuration.on if "on" in event.said else current.on,
-            configuration.answers if "answers" in event.said else current.answers,
+            configuration.on if "on" in event.specified_fields else current.on,
+            configuration.answers if "answers" in event.specified_fields else current.answers,
         )
         has_new_subscription = subscriptions[event.function].on not in ("", current.on)
         if not (subscriptions[event.function].answers or event.meta.dry_run or has_new_subscription):
@@ -428,7 +428,9 @@ def to_invocation(event: DeadLetter, meta: EventMeta) -> Invocation:
     event_info = {"type": identifiers["type"], "subject": original.get("subject") or ""}
     metadata = original.get("metadata")
     return Invocation(
-        meta=replace(meta, id=identifiers["id"], source=identifiers["source"], type=f"{NEWER}invoke.async"),
+        meta=replace(
+            meta, id=identifiers["id"], source=identifiers["source"], type=f"{TYPE_PREFIX}invoke.async"
+        ),
         function=function,
         waits=False,
         payload=payload,

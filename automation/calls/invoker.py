@@ -422,7 +422,7 @@ class Invoker:
             process_exit = self._process_exits.wait(invocation.function, since, 0)
             reason = (
                 f"; it exited and has not restarted yet: {process_exit.why}"
-                if process_exit and not process_exit.is_back
+                if process_exit and not process_exit.has_restarted
                 else ""
             )
             return _to_reply(

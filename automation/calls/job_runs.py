@@ -12,7 +12,7 @@ from automation.calls.messages import MIN_ERROR_STATUS, direct_request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.functions.admission import node_selector_problems
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pod_status import (
@@ -198,7 +198,7 @@ class JobRuns:
                 status="planned", message=f"{event.function} would run as a Job", fields={"steps": []}
             )
         invocation = Invocation(
-            meta=replace(event.meta, type=f"{NEWER}invoke.async"),
+            meta=replace(event.meta, type=f"{TYPE_PREFIX}invoke.async"),
             function=event.function,
             waits=False,
             payload=event.payload,

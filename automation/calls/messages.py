@@ -17,7 +17,7 @@ from automation.events.model import (
     derive_event_id,
     encode,
 )
-from automation.events.types import NEWER, PING
+from automation.events.types import PING, TYPE_PREFIX
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback, structured
 from automation.outbox.derived_events import scheduler_callback
@@ -184,7 +184,7 @@ def response_event(
         "id": derive_event_id(
             str(invocation.function), invocation.meta.source, invocation.meta.id, f"{kind} {now.isoformat()}"
         ),
-        "type": f"{NEWER}response.{kind}",
+        "type": f"{TYPE_PREFIX}response.{kind}",
         "source": f"io.knative.lambda/{name}",
         "subject": name,
         "time": now.isoformat(),
@@ -222,7 +222,7 @@ def _decode_body(body: bytes) -> Any:
 # The Trigger cannot also match the invocation events themselves, because the RabbitMQ Broker binds a Trigger
 # by equal attributes. A second Trigger would keep two more pods running.
 
-SCHEDULED: Final = NEWER + "invoke.scheduled"
+SCHEDULED: Final = TYPE_PREFIX + "invoke.scheduled"
 
 
 def start_event(invocation: Invocation, **attributes: str | None) -> Message:

@@ -17,7 +17,7 @@ from automation.events.filters import Filter
 from automation.events.model import FunctionId
 from automation.events.parser import is_custom_type
 from automation.events.triggers import matcher, types_of
-from automation.events.types import NEWER, PING
+from automation.events.types import PING, TYPE_PREFIX
 from components import stages
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import SCHEDULE_EXTENSION
@@ -216,7 +216,7 @@ def _parse_filters(on: str) -> dict[str, tuple[Filter, ...]]:
 
 def _is_own_response(function: FunctionId, event: Attributes) -> bool:
     """Return whether an event is the function's own response, which would invoke it forever."""
-    if not event["type"].startswith(f"{NEWER}response."):
+    if not event["type"].startswith(f"{TYPE_PREFIX}response."):
         return False
     return bool(event["source"] == default_source(function))
 

@@ -9,7 +9,7 @@ from urllib.parse import quote, urljoin
 
 from automation.events.field_readers import tenant_of
 from automation.events.model import FunctionId
-from components.event_paths import FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source
 
 SERVICE: Final = "service"
@@ -63,7 +63,7 @@ class Routes:
     service_url: str
     service_types: frozenset[str] = frozenset()
     """Event types for the control plane. Empty means all."""
-    foreign_events_url: str = ""
+    custom_events_url: str = ""
     """URL of the control plane for custom events. If empty, it is derived from `service_url`."""
     service_timeout_seconds: float = 30.0
     function_url: str = ""
@@ -101,7 +101,7 @@ class Routes:
     @functools.cached_property
     def custom_events(self) -> Destination:
         """The control plane's endpoint that finds the subscribers of events."""
-        url = self.foreign_events_url or urljoin(self.service_url, FOREIGN_EVENTS_PATH)
+        url = self.custom_events_url or urljoin(self.service_url, CUSTOM_EVENTS_PATH)
         return self._service_destination(CUSTOM_EVENTS, CUSTOM_EVENTS, url)
 
     def _custom_events_of(self, tenant: str) -> Destination:

@@ -201,7 +201,7 @@ def _parse_file(content: bytes) -> Message:
 def _event(message: Message) -> JsonText:
     if is_structured(message.content_type):
         return encode(read_members(message.body))
-    attributes = message.beside
+    attributes = message.binary_attributes
     if message.content_type:
         attributes["datacontenttype"] = message.content_type
     return to_json_text({**attributes, "data_base64": base64.b64encode(message.body).decode()})

@@ -225,7 +225,7 @@ class Message:
     """When the message was stored, or None if that is unknown."""
 
     @property
-    def beside(self) -> dict[str, Any]:
+    def binary_attributes(self) -> dict[str, Any]:
         """The attributes of an event in binary mode."""
         names = (name for name in self.headers if name.startswith(PREFIX))
         return {name.removeprefix(PREFIX): self.headers[name] for name in names}

@@ -20,7 +20,7 @@ from components.manifests.function import START_EVENT
 
 def check_replay(event: Message) -> None:
     """Raise NotReplayable if an event is marked as a tenant's, but could act as more than that."""
-    attributes = {name: str(value) for name, value in event.beside.items()}
+    attributes = {name: str(value) for name, value in event.binary_attributes.items()}
     if is_structured(event.content_type):
         attributes |= structured_attributes(event.body)
     else:

@@ -30,7 +30,7 @@ from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
-from automation.events.types import LEGACY, NEWER
+from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
 from automation.functions import texts
 from components import stages
 from components.manifests.function import START_EVENT, start_source
@@ -123,7 +123,7 @@ class DeadLetterInfo:
         if function := self.function:
             return str(function).partition("/")[0]
         tenants, subject = {tenant_of(self.attributes)}, self.attributes.get("subject", "")
-        if self.routing_key.startswith((LEGACY, NEWER)) and subject.count("/") == 1:
+        if self.routing_key.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)) and subject.count("/") == 1:
             tenants.add(subject.partition("/")[0])
         tenants.discard("")
         return tenants.pop() if len(tenants) == 1 else ""
@@ -303,7 +303,7 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
 def _attributes(message: Message) -> dict[str, str]:
     if is_structured(message.content_type):
         return structured_attributes(message.body)
-    return {name: str(value) for name, value in with_knative_binding(message).beside.items()}
+    return {name: str(value) for name, value in with_knative_binding(message).binary_attributes.items()}
 
 
 def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:

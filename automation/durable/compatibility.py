@@ -33,7 +33,7 @@ from automation.durable.operations import (
 from automation.durable.run_state import Execution
 from automation.errors import FunctionNotReady
 from automation.events.model import EventMeta, FunctionId, Invocation, JsonText
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Deployment, FunctionState
 from automation.requesters import requester
 from automation.runs.redaction import redact_error
@@ -419,7 +419,7 @@ class _Checked:
 
 def _replay_invocation(function: FunctionId, payload: str, invocation_id: str) -> Invocation:
     meta = EventMeta(
-        id=invocation_id, source=str(function), type=f"{NEWER}invoke.sync", correlation_id=invocation_id
+        id=invocation_id, source=str(function), type=f"{TYPE_PREFIX}invoke.sync", correlation_id=invocation_id
     )
     return Invocation(
         meta=meta,

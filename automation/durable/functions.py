@@ -40,7 +40,7 @@ from automation.events.model import (
     derive_event_id,
     encode,
 )
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
@@ -70,7 +70,7 @@ _NOT_RUN_STATUSES: Final = frozenset({404, 429, 503})
 """Statuses that mean the function did not run: no revision is ready, or all instances are busy."""
 _COPIED_ON_RETRY: Final = ("input", "correlation_id", "traceparent", "metadata")
 _ACCOUNT: Final = "000000000000"
-_INVOKE: Final = f"{NEWER}invoke.async"
+_INVOKE: Final = f"{TYPE_PREFIX}invoke.async"
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -334,7 +334,7 @@ HEARTBEAT_TIMEOUT_SECONDS: Final = 15.0
 class _PeerStatus(NamedTuple):
     """Another replica's last heartbeat. The other times are by this replica's clock."""
 
-    told: float
+    heartbeat: float
     since: float
     read_at: float
     lives: bool
@@ -395,7 +395,7 @@ class ReplicaLiveness:
         is_stable = self.is_storage_stable()
         heartbeat = self._journal.last_heartbeat(replica)
         # Host clocks may differ, so measure how long the heartbeat has been unchanged.
-        since = peer.since if peer and peer.told == heartbeat else self._system.monotonic()
+        since = peer.since if peer and peer.heartbeat == heartbeat else self._system.monotonic()
         alive = bool(heartbeat) and (now - since < HEARTBEAT_TIMEOUT_SECONDS or not is_stable)
         self._peers[replica] = _PeerStatus(heartbeat, since, now, alive)
         if heartbeat and not alive:

@@ -85,7 +85,7 @@ class Execution:
         self.result: str | None = None
         self.error: Json | None = None
         self.ended_at: float | None = None
-        self.is_told = False
+        self.is_reported = False
         self.call: CurrentInvocation | None = None
         self.renewed_at = begun.at
         """When the current invocation started, was confirmed, or recorded its last checkpoint."""
@@ -124,6 +124,7 @@ class Execution:
         attributes = {name: getattr(self, name) for name in _SNAPSHOT_ATTRIBUTES}
         return {
             **attributes,
+            "is_told": self.is_reported,
             "has_news": self._has_external_change,
             "renewed_at": self.renewed_at,
             "answered_by": self.answered_by,
@@ -137,6 +138,7 @@ class Execution:
         execution = cls(run_id, begun)
         for name in _SNAPSHOT_ATTRIBUTES:
             setattr(execution, name, data[name])
+        execution.is_reported = data["is_told"]
         execution._has_external_change = data.get("has_news", False)
         execution.answered_by = dict(data.get("answered_by", {}))
         execution.call = CurrentInvocation(**data["call"]) if data["call"] else None
@@ -328,7 +330,7 @@ class Execution:
             case "stopped":
                 self._close(STOPPED, error=data.get("error"))
             case "told":
-                self.is_told = True
+                self.is_reported = True
         return []
 
     def _start_invocation(self, call: str, by: str) -> None:
@@ -606,7 +608,6 @@ _SNAPSHOT_ATTRIBUTES: Final = (
     "result",
     "error",
     "ended_at",
-    "is_told",
     "failures",
     "_changes",
     "_seen",

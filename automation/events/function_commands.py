@@ -78,7 +78,7 @@ def promote(context: ParseContext) -> FunctionPromote:
         meta=context.meta,
         function=context.required_function,
         percent=context.fields.integer("percent", minimum=1, maximum=100) or 100,
-        trial=context.fields.text("trial", syntax=_REPLAY_TEST_ID) or "",
+        replay_test=context.fields.text("trial", syntax=_REPLAY_TEST_ID) or "",
         reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 
@@ -139,7 +139,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         handler=parse_handler(runtime, is_built=spec.has("source") and not source_fields.get("image"))
         or ("" if is_complete and not source_fields.get("image") else None),
         configuration=configured,
-        said=ALL_FIELDS if is_complete else set_fields,
+        specified_fields=ALL_FIELDS if is_complete else set_fields,
         layers=layers,
         canary=traffic_steps(spec, "canary"),
         tries=spec.flag("try"),

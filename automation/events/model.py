@@ -420,7 +420,7 @@ class FunctionDeploy:
     handler: str | None = None
     """The handler that the wrapper calls. Empty means auto-detect, and None means unchanged."""
     configuration: Configuration = EMPTY_CONFIGURATION
-    said: frozenset[str] = ALL_FIELDS
+    specified_fields: frozenset[str] = ALL_FIELDS
     """Names of the configuration fields that the event sets. Other fields are left unchanged."""
     layers: Layers | None = None
     """Where the settings come from, which determines what is retained. None if not given."""
@@ -460,7 +460,7 @@ class FunctionPromote:
     meta: EventMeta
     function: FunctionId
     percent: int = 100
-    trial: str = ""
+    replay_test: str = ""
     """ID of a replay test whose deployment is promoted regardless of its result, or empty."""
     reason: str = ""
 

@@ -50,7 +50,7 @@ from automation.events.model import (
 )
 from automation.events.model import derive_event_id as identity_of
 from automation.events.scan_policy import MAX_FINDINGS, NOT_SCANNED, STATUSES, VULNERABILITIES, Finding, Scan
-from automation.events.types import LEGACY, NEWER, PING, TYPES, UNVERSIONED
+from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES, UNVERSIONED
 from automation.source.languages import RUNTIMES
 from components.settings.scan import SEVERITIES
 
@@ -287,12 +287,12 @@ def _notice_rule(kind: str, *, succeeded: bool | None = None) -> Rule:
 
 
 _NOTICES: Final[Mapping[str, Rule]] = {
-    LEGACY + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
-    LEGACY + "parser.start": _notice_rule("parser.start"),
-    LEGACY + "parser.complete": _notice_rule("parser.complete"),
-    NEWER + "response.success": _notice_rule("parser.complete", succeeded=True),
-    NEWER + "response.error": _notice_rule("parser.failed", succeeded=False),
-    NEWER + "response.timeout": _notice_rule("parser.failed", succeeded=False),
+    LEGACY_TYPE_PREFIX + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
+    LEGACY_TYPE_PREFIX + "parser.start": _notice_rule("parser.start"),
+    LEGACY_TYPE_PREFIX + "parser.complete": _notice_rule("parser.complete"),
+    TYPE_PREFIX + "response.success": _notice_rule("parser.complete", succeeded=True),
+    TYPE_PREFIX + "response.error": _notice_rule("parser.failed", succeeded=False),
+    TYPE_PREFIX + "response.timeout": _notice_rule("parser.failed", succeeded=False),
 }
 
 
@@ -375,8 +375,8 @@ def _parse_time_field(fields: Fields, name: str, value: Any) -> datetime.datetim
 _ASYNC_INVOCATION: Final = Rule(identify, _invocation(waits=False), any_data=True)
 
 INVOCATION_RULES: Final[Mapping[str, Rule]] = {
-    NEWER + "invoke.sync": Rule(identify, _invocation(waits=True), any_data=True),
-    **{NEWER + f"invoke.{kind}": _ASYNC_INVOCATION for kind in ("async", "scheduled", "retry")},
+    TYPE_PREFIX + "invoke.sync": Rule(identify, _invocation(waits=True), any_data=True),
+    **{TYPE_PREFIX + f"invoke.{kind}": _ASYNC_INVOCATION for kind in ("async", "scheduled", "retry")},
     PING: _ASYNC_INVOCATION,
 }
 """The rule for each invocation type."""
@@ -451,7 +451,9 @@ def parse_custom_event(
 
 def is_custom_type(event_type: Any) -> bool:
     """Return whether a type is outside the platform's types and prefixes."""
-    return isinstance(event_type, str) and not (event_type.startswith((LEGACY, NEWER)) or event_type in TYPES)
+    return isinstance(event_type, str) and not (
+        event_type.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)) or event_type in TYPES
+    )
 
 
 def metric_label(event_type: str) -> str:
@@ -485,22 +487,22 @@ def _parse_dry_run(fields: Fields) -> bool:
 
 
 _RULES: Final[Mapping[str, Rule]] = {
-    LEGACY + "build.start": Rule(from_ids, versioned_build_start),
-    LEGACY + "build.complete": Rule(from_ids, successful_build),
-    LEGACY + "build.failed": Rule(from_ids, build_failed),
-    LEGACY + "service.delete": Rule(from_ids, function_commands.service_delete),
-    NEWER + "command.function.deploy": Rule(function_commands.identify, function_commands.deploy),
-    NEWER + "command.service.create": Rule(function_commands.identify, function_commands.deploy),
-    NEWER + "command.service.update": Rule(function_commands.identify, function_commands.update),
-    NEWER + "command.function.promote": Rule(from_name, function_commands.promote),
-    NEWER + "command.build.start": Rule(from_name, build_start),
-    NEWER + "command.build.retry": Rule(from_name, build_retry),
-    NEWER + "command.build.cancel": Rule(from_name, build_cancel),
-    NEWER + "command.function.rollback": Rule(from_name, function_commands.rollback),
-    NEWER + "command.service.delete": Rule(from_name, function_commands.service_delete),
-    NEWER + "lifecycle.build.completed": Rule(from_name, build_complete),
-    NEWER + "lifecycle.build.failed": Rule(from_name, build_failed),
-    NEWER + "lifecycle.build.timeout": Rule(from_name, build_failed),
+    LEGACY_TYPE_PREFIX + "build.start": Rule(from_ids, versioned_build_start),
+    LEGACY_TYPE_PREFIX + "build.complete": Rule(from_ids, successful_build),
+    LEGACY_TYPE_PREFIX + "build.failed": Rule(from_ids, build_failed),
+    LEGACY_TYPE_PREFIX + "service.delete": Rule(from_ids, function_commands.service_delete),
+    TYPE_PREFIX + "command.function.deploy": Rule(function_commands.identify, function_commands.deploy),
+    TYPE_PREFIX + "command.service.create": Rule(function_commands.identify, function_commands.deploy),
+    TYPE_PREFIX + "command.service.update": Rule(function_commands.identify, function_commands.update),
+    TYPE_PREFIX + "command.function.promote": Rule(from_name, function_commands.promote),
+    TYPE_PREFIX + "command.build.start": Rule(from_name, build_start),
+    TYPE_PREFIX + "command.build.retry": Rule(from_name, build_retry),
+    TYPE_PREFIX + "command.build.cancel": Rule(from_name, build_cancel),
+    TYPE_PREFIX + "command.function.rollback": Rule(from_name, function_commands.rollback),
+    TYPE_PREFIX + "command.service.delete": Rule(from_name, function_commands.service_delete),
+    TYPE_PREFIX + "lifecycle.build.completed": Rule(from_name, build_complete),
+    TYPE_PREFIX + "lifecycle.build.failed": Rule(from_name, build_failed),
+    TYPE_PREFIX + "lifecycle.build.timeout": Rule(from_name, build_failed),
     **INVOCATION_RULES,
     **_NOTICES,
 }
@@ -512,7 +514,9 @@ NOTICE_TYPES: Final = frozenset(_NOTICES)
 """Types that are only counted."""
 
 MUTATING_TYPES: Final = (
-    frozenset(ACCEPTED_TYPES) - frozenset(INVOCATION_RULES) - (NOTICE_TYPES - {LEGACY + "job.start"})
+    frozenset(ACCEPTED_TYPES)
+    - frozenset(INVOCATION_RULES)
+    - (NOTICE_TYPES - {LEGACY_TYPE_PREFIX + "job.start"})
 )
 """Types that may change a function or its resources. The others invoke functions or report on them."""
 

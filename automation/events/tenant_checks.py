@@ -13,9 +13,9 @@ from automation.events import event_rules
 from automation.events.event_rules import Attributes
 from automation.events.model import FunctionId
 from automation.events.parser import parse
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 
-INVOCATION_TYPE: Final = f"{NEWER}invoke.async"
+INVOCATION_TYPE: Final = f"{TYPE_PREFIX}invoke.async"
 """The wrapper of a durable function responds with this type, to make the control plane start a run."""
 
 

@@ -14,8 +14,8 @@ from automation.events.field_readers import Fields, format_value, spellings
 # `automation.schemas`, with one file per type and version. The rules for accepted types are in
 # `automation.events.parser`.
 
-LEGACY: Final = "network.notifi.lambda."
-NEWER: Final = "io.knative.lambda."
+LEGACY_TYPE_PREFIX: Final = "network.notifi.lambda."
+TYPE_PREFIX: Final = "io.knative.lambda."
 
 PING: Final = "dev.knative.sources.ping"
 """Type of PingSource events. Functions' schedules are PingSources that send to the platform."""
@@ -56,26 +56,34 @@ def _event_types(direction: Direction, prefix: str, *names: str) -> list[EventTy
 
 
 _ALL: Final = (
-    EventType(LEGACY + "build.start", Direction.IN, (UNVERSIONED, FIRST_VERSION, "v2.0")),
-    *_event_types(Direction.BOTH, LEGACY, "build.complete", "build.failed"),
-    *_event_types(Direction.IN, LEGACY, "job.start", "parser.start", "parser.complete", "service.delete"),
-    *_event_types(Direction.IN, NEWER + "command.function.", "deploy", "promote", "rollback"),
-    *_event_types(Direction.IN, NEWER + "command.service.", "create", "update", "delete"),
-    *_event_types(Direction.IN, NEWER + "command.build.", "start", "retry", "cancel"),
-    *_event_types(Direction.IN, NEWER + "invoke.", "sync", "async", "scheduled", "retry"),
+    EventType(LEGACY_TYPE_PREFIX + "build.start", Direction.IN, (UNVERSIONED, FIRST_VERSION, "v2.0")),
+    *_event_types(Direction.BOTH, LEGACY_TYPE_PREFIX, "build.complete", "build.failed"),
+    *_event_types(
+        Direction.IN, LEGACY_TYPE_PREFIX, "job.start", "parser.start", "parser.complete", "service.delete"
+    ),
+    *_event_types(Direction.IN, TYPE_PREFIX + "command.function.", "deploy", "promote", "rollback"),
+    *_event_types(Direction.IN, TYPE_PREFIX + "command.service.", "create", "update", "delete"),
+    *_event_types(Direction.IN, TYPE_PREFIX + "command.build.", "start", "retry", "cancel"),
+    *_event_types(Direction.IN, TYPE_PREFIX + "invoke.", "sync", "async", "scheduled", "retry"),
     EventType(PING, Direction.IN),
-    *_event_types(Direction.BOTH, NEWER + "response.", "success", "error", "timeout"),
-    *_event_types(Direction.BOTH, NEWER + "lifecycle.build.", "completed", "failed", "timeout"),
-    *_event_types(Direction.OUT, NEWER + "lifecycle.build.", "started", "progressing", "cancelled"),
+    *_event_types(Direction.BOTH, TYPE_PREFIX + "response.", "success", "error", "timeout"),
+    *_event_types(Direction.BOTH, TYPE_PREFIX + "lifecycle.build.", "completed", "failed", "timeout"),
+    *_event_types(Direction.OUT, TYPE_PREFIX + "lifecycle.build.", "started", "progressing", "cancelled"),
     *_event_types(
-        Direction.OUT, NEWER + "lifecycle.function.", "created", "updated", "deleted", "ready", "degraded"
+        Direction.OUT,
+        TYPE_PREFIX + "lifecycle.function.",
+        "created",
+        "updated",
+        "deleted",
+        "ready",
+        "degraded",
     ),
-    *_event_types(Direction.OUT, NEWER + "lifecycle.function.", "drifted", "restored"),
+    *_event_types(Direction.OUT, TYPE_PREFIX + "lifecycle.function.", "drifted", "restored"),
     *_event_types(
-        Direction.OUT, NEWER + "lifecycle.service.", "created", "updated", "deleted", "ready", "scaled"
+        Direction.OUT, TYPE_PREFIX + "lifecycle.service.", "created", "updated", "deleted", "ready", "scaled"
     ),
-    *_event_types(Direction.OUT, NEWER + "notification.alert.", "critical", "warning", "info"),
-    *_event_types(Direction.OUT, NEWER + "notification.audit.", "access", "change"),
+    *_event_types(Direction.OUT, TYPE_PREFIX + "notification.alert.", "critical", "warning", "info"),
+    *_event_types(Direction.OUT, TYPE_PREFIX + "notification.audit.", "access", "change"),
 )
 
 TYPES: Final[Mapping[str, EventType]] = MappingProxyType({each.name: each for each in _ALL})
@@ -83,9 +91,9 @@ TYPES: Final[Mapping[str, EventType]] = MappingProxyType({each.name: each for ea
 
 RESERVED: Final[Mapping[str, str]] = MappingProxyType(
     {
-        NEWER + "lifecycle.build.progressing": "the build log",
-        NEWER + "lifecycle.service.scaled": "Knative's metrics",
-        NEWER + "notification.audit.access": "the control plane's log",
+        TYPE_PREFIX + "lifecycle.build.progressing": "the build log",
+        TYPE_PREFIX + "lifecycle.service.scaled": "Knative's metrics",
+        TYPE_PREFIX + "notification.audit.access": "the control plane's log",
     }
 )
 """Types that have a schema but are neither accepted nor sent, each with the source to use instead."""
@@ -95,7 +103,7 @@ RESERVED: Final[Mapping[str, str]] = MappingProxyType(
 #
 # The version is the last path segment of `dataschema`.
 
-BUILD_START: Final = LEGACY + "build.start"
+BUILD_START: Final = LEGACY_TYPE_PREFIX + "build.start"
 SECOND_VERSION: Final = "v2.0"
 
 _SCHEMA_PATH: Final = "/schemas/"
@@ -109,7 +117,7 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     `dataschema` of the event that it delivers, so it is not checked.
     """
     kind = TYPES[event_type]
-    if dataschema is None or event_type == LEGACY + "parser.start":
+    if dataschema is None or event_type == LEGACY_TYPE_PREFIX + "parser.start":
         return kind.versions[0]
     prefix, _, version = str(dataschema).rstrip("/").rpartition("/")
     described = prefix.rpartition(_SCHEMA_PATH)[2] if _SCHEMA_PATH in prefix else ""

@@ -133,7 +133,7 @@ class FunctionList:
         text = json.dumps(summary(approval_policy.with_expiry(state, self._clock())) if state else None)
         with self._lock:
             self._cache.pop(stack.name, None)
-            if stack.mark and not (state and state.parked):  # a plan expires without a new mark
+            if stack.mark and not (state and state.pending_approval):  # a plan expires without a new mark
                 self._cache[stack.name] = stack.mark, text
             if len(self._cache) > MAX_CACHED:
                 del self._cache[next(iter(self._cache))]
@@ -156,8 +156,12 @@ def summary(state: FunctionState) -> dict[str, Any]:
         "given_up": description["given_up"],
         "deceivable": state.has_forgeable_history,
         "deployed": describe_latest_deployment(state),
-        "parked": {"plan_id": state.parked.plan_id, "type": state.parked.type, "by": state.parked.by or None}
-        if state.parked
+        "parked": {
+            "plan_id": state.pending_approval.plan_id,
+            "type": state.pending_approval.type,
+            "by": state.pending_approval.by or None,
+        }
+        if state.pending_approval
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
         **quota_usage.to_list_fields(state),

@@ -29,7 +29,11 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         ),
     ]
     schedule_names = {schedule.name for schedule in event.configuration.schedules}
-    if event.jobs and "schedules" in event.said and (unknown := set(event.jobs.schedules) - schedule_names):
+    if (
+        event.jobs
+        and "schedules" in event.specified_fields
+        and (unknown := set(event.jobs.schedules) - schedule_names)
+    ):
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")
     if event.ttl_seconds and not event.function.stage:
         example = stages.join_tenant(event.function.owner, "pr-12")

@@ -131,7 +131,7 @@ def json_digest(contents: object) -> str:
     return hashlib.sha256(json.dumps(contents, sort_keys=True).encode()).hexdigest()[:_DIGITS]
 
 
-PARKED: Final = "parked"
+PENDING_APPROVAL: Final = "parked"
 """The reply status of an event that waits for approval."""
 
 MAX_RECORDED_ITEMS: Final = 20
@@ -273,7 +273,7 @@ def with_expiry(state: FunctionState, now: datetime.datetime) -> FunctionState:
 
     Every reader computes this from the current time. The stack's record is changed by its next update.
     """
-    pending = state.parked
+    pending = state.pending_approval
     if pending is None or now < pending.expires_at:
         return state
     return _close_approval(state, pending, ApprovalOutcome(status=EXPIRED), pending.expires_at, now)
@@ -283,7 +283,7 @@ def with_rejection(
     state: FunctionState, plan_id: str, outcome: ApprovalOutcome, now: datetime.datetime
 ) -> FunctionState:
     """Return the state with the plan rejected, or unchanged if the plan is not pending."""
-    pending = state.parked
+    pending = state.pending_approval
     return (
         state
         if pending is None or pending.plan_id != plan_id
@@ -308,13 +308,13 @@ def _close_approval(
         fields={"plan_id": pending.plan_id, **({"rejected_by": outcome.by} if outcome.by else {})},
         reason=outcome.reason,
     )
-    remaining = None if state.parked == pending else state.parked
-    return record_handled(replace(state, parked=remaining), [handled], now)
+    remaining = None if state.pending_approval == pending else state.pending_approval
+    return record_handled(replace(state, pending_approval=remaining), [handled], now)
 
 
 def superseded_approval(before: FunctionState, decided: FunctionState) -> PendingApproval | None:
     """Return the pending approval that another event has superseded, if any."""
-    previous, current = before.parked, decided.parked
+    previous, current = before.pending_approval, decided.pending_approval
     if previous is None or (current and (previous.source, previous.id) == (current.source, current.id)):
         return None
     return None if _has_taken_effect(previous, decided) else previous
@@ -336,7 +336,7 @@ def update_pending_approval(
     An event that is at least as new supersedes it. It is outdated while the function differs from the one in
     its plan.
     """
-    pending, desired_at = decided.parked, decided.desired_at
+    pending, desired_at = decided.pending_approval, decided.desired_at
     if pending is None or decided == before:
         return decided
     if previous := superseded_approval(before, decided):
@@ -344,7 +344,7 @@ def update_pending_approval(
         return _close_approval(decided, previous, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
     if desired_at != before.desired_at and desired_at is not None and desired_at >= pending.time:
         if _has_taken_effect(pending, decided):
-            return replace(decided, parked=None)
+            return replace(decided, pending_approval=None)
         reason = f"superseded by {decided.handled[-1].type} {decided.handled[-1].id}"
         return _close_approval(decided, pending, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
     digest = basis_digest(decided)
@@ -352,7 +352,7 @@ def update_pending_approval(
         outdated = digest != pending.base_version
     else:
         outdated = pending.outdated or digest != basis_digest(before)
-    return replace(decided, parked=replace(pending, outdated=outdated))
+    return replace(decided, pending_approval=replace(pending, outdated=outdated))
 
 
 def with_approval(decided: FunctionState, approved: str) -> FunctionState:
@@ -385,4 +385,4 @@ def pending_reply(planned: Reply, pending: PendingApproval) -> Reply:
         f"{pending.plan_id} before {expires_at}"
     )
     fields = {**planned.fields, "gates": gates, "expires_at": expires_at}
-    return Reply(status=PARKED, message=message, fields=fields, kind=PLAN)
+    return Reply(status=PENDING_APPROVAL, message=message, fields=fields, kind=PLAN)

@@ -119,7 +119,7 @@ def start_build(transition: Transition) -> Decision:
             state,
             build=replace(_with_contexts(joined, event), spec=spec),
             canary=transition.canary or state.canary,
-            tried_build=joined.job_name if wants_replay_test else state.tried_build,
+            tested_build=joined.job_name if wants_replay_test else state.tested_build,
         )
         make_reply = replies.queued if joined.is_queued else replies.started
         return transition.commit(state, make_reply(state.function, joined, joined=True))
@@ -132,7 +132,7 @@ def start_build(transition: Transition) -> Decision:
     retried = isinstance(event, BuildStart) and event.retry
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""
     state = replace(
-        state, build=build, canary=state.canary if retried else transition.canary, tried_build=tested_job
+        state, build=build, canary=state.canary if retried else transition.canary, tested_build=tested_job
     )
     state = reused_images.choose_build_method(state, prepared, transition.now)
     reply = make_reply(state.function, build, reuses=bool(state.reuse))
@@ -420,8 +420,10 @@ def fail_build(transition: Transition) -> Decision:
     if build is None or (names_build(event) and not is_result_of(event, build)):
         return skip_late_result(transition)
     if state.reuse and event.exit_code != EXIT_COMPILE_ERROR:
-        unfit = event.exit_code == EXIT_NOT_REPLACEABLE
-        state = reused_images.fall_back_to_full_build(state, build, transition.now, unfit=unfit)
+        needs_full_build = event.exit_code == EXIT_NOT_REPLACEABLE
+        state = reused_images.fall_back_to_full_build(
+            state, build, transition.now, needs_full_build=needs_full_build
+        )
         return transition.commit(state, replies.full_build_required(state, event.message))
     diagnosed = replace(
         build,

@@ -108,9 +108,9 @@ def _read_build(build: Json, addition: Json, latest: Json, *, is_changed: bool) 
 
 def _find_spec(additions: list[Json], key: int | str, checksum: int) -> Json | None:
     """Return a deployment's own spec, or else that of a deployment which an older replica has copied."""
-    alike = [addition for addition in additions if addition["checksum"] == checksum]
-    own = [addition for addition in alike if addition["key"] == key]
-    return (own or alike)[-1]["spec"] if alike else None
+    matching = [addition for addition in additions if addition["checksum"] == checksum]
+    own = [addition for addition in matching if addition["key"] == key]
+    return (own or matching)[-1]["spec"] if matching else None
 
 
 def _infer_spec(deployment: Json, latest: Json, record: Json) -> Json:
@@ -136,9 +136,9 @@ def _infer_spec(deployment: Json, latest: Json, record: Json) -> Json:
 
 def _last_attempt(record: Json) -> Json:
     """Return the build or deployment whose handler an earlier release has stored on the function."""
-    build, trial = record.get("build", {}), record.get("trial", {})
-    if trial and not (trial.get("revision") or trial.get("is_dropped")):
-        return dict(trial["candidate"])
+    build, replay_test = record.get("build", {}), record.get("trial", {})
+    if replay_test and not (replay_test.get("revision") or replay_test.get("is_dropped")):
+        return dict(replay_test["candidate"])
     return dict(build if build.get("status") in _UNFINISHED else record.get("deployment", {}))
 
 

@@ -9,7 +9,15 @@ from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
 from automation.functions import public_access, revisions, texts
 from automation.functions.drift import Drift
-from automation.functions.state import Author, Build, Deployment, FunctionState, HandledEvent, Rollout, Trial
+from automation.functions.state import (
+    Author,
+    Build,
+    Deployment,
+    FunctionState,
+    HandledEvent,
+    ReplayTest,
+    Rollout,
+)
 
 
 def describe(state: FunctionState) -> dict[str, Any]:
@@ -29,9 +37,9 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "configuration": describe_configuration(state.configuration),
         "rollout": describe_rollout(state.rollout) if state.rollout else None,
         "given_up": describe_aborted_rollout(state),
-        "trial": describe_replay_test(state.trial) if state.trial else None,
+        "trial": describe_replay_test(state.replay_test) if state.replay_test else None,
         "revisions": [_revision(deployment, state) for deployment in reversed(state.deployments)],
-        "parked": state.parked.as_json() if state.parked else None,
+        "parked": state.pending_approval.as_json() if state.pending_approval else None,
         "drift": _describe_drift(state.drift) if state.drift else None,
         "healed_at": _format_time(state.healed_at),
         "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
@@ -126,13 +134,13 @@ def describe_rollout(rollout: Rollout) -> dict[str, Any]:
     }
 
 
-def describe_replay_test(test: Trial) -> dict[str, Any]:
+def describe_replay_test(test: ReplayTest) -> dict[str, Any]:
     """Return the progress and the verdict of a replay test."""
     final_status = "rolled_out" if test.revision else "dropped" if test.is_dropped else "waiting"
     return {
         "id": test.id,
         "status": "running" if test.is_running else final_status,
-        "beside": test.beside,
+        "beside": test.baseline_revision,
         "revision": test.revision or None,
         "build_id": test.candidate.build_id if test.is_built else None,
         "by": (test.author and test.author.name) or None,

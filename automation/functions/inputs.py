@@ -62,13 +62,13 @@ class PreparedBuild:
     """Maximum duration of the build's Job."""
     location: str = ""
     """Location of the code as `s3://bucket/key`. Empty for inline code."""
-    below_code: str = ""
+    base_layers_hash: str = ""
     """As in BuiltImage. Empty if the image needs a full build."""
-    alike: BuiltImage | None = None
+    similar_image: BuiltImage | None = None
     """Another function's image that differs only in its code, if one is known and needed."""
     in_full: bool = False
     """Whether a full build is required, because no earlier image could be reused."""
-    unfit: bool = False
+    needs_full_build: bool = False
     """As in BuiltImage."""
     notes: tuple[str, ...] = ()
     """Notes on the code, for the reply."""
@@ -101,7 +101,7 @@ class EventInput:
     """Policy that decides which images the environment rolls out."""
     architecture: str = ""
     """CPU architecture of the environment's function nodes. Empty means any."""
-    parked_by: str = ""
+    requested_by: str = ""
     """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()
     """Numbers of the revisions that have unfinished durable runs."""
@@ -109,7 +109,7 @@ class EventInput:
     """Why the event cannot make a function durable, or empty."""
     differing_calls: int | None = None
     """As in Trial."""
-    passes_trial: bool = False
+    passes_replay_test: bool = False
     """Whether to decide as if the replay test had passed, as plans do."""
 
 
@@ -210,7 +210,7 @@ class ImageScanned:
 
 
 @dataclass(frozen=True, kw_only=True)
-class TrialEnded:
+class ReplayTestEnded:
     """The verdict of a replay test."""
 
     id: str
@@ -220,7 +220,7 @@ class TrialEnded:
 
 
 Observation = (
-    TrialEnded
+    ReplayTestEnded
     | BuildAdmitted
     | RolloutObserved
     | TombstoneExpired

@@ -54,7 +54,7 @@ class ProcessExit(NamedTuple):
     at: datetime.datetime
     why: str
     """Such as `out of memory (limit 512Mi); raise spec.resources.limits.memory`."""
-    is_back: bool
+    has_restarted: bool
     """Whether the container has restarted."""
     revision: str = ""
     """Name of the Knative revision. Empty for the pod of a Job run."""

@@ -24,7 +24,7 @@ from components import naming, stages
 from components.declarations import Program, type_token
 from components.event_paths import BUILD_RESULTS_PATH
 from components.function_stack import build_component, function_component
-from components.manifests import invocation_records, public_address, trial
+from components.manifests import invocation_records, public_address, replay_test
 from components.manifests.build_args import BuildArgs, BuildIsolation
 from components.manifests.function import SERVING, WEB, FunctionArgs, knative_service, max_concurrent_events
 from components.manifests.function_connections import FUNCTIONS
@@ -326,24 +326,25 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
 
     It is not part of the stack, because the stack's history would retain its invocations.
     """
-    assert state.trial is not None
+    assert state.replay_test is not None
     assert state.serving is not None
     old, new = (
-        function_args(state, deployment, settings) for deployment in (state.serving, state.trial.candidate)
+        function_args(state, deployment, settings)
+        for deployment in (state.serving, state.replay_test.candidate)
     )
-    args = trial.TrialArgs(
+    args = replay_test.ReplayTestArgs(
         name=replay_test_job_name(state),
         old=old,
         new=new,
         monitor_image=settings.monitor_image,
         placement=settings.tenants.placement_of(state.function.owner, Workload.JOBS),
     )
-    return trial.job(args)
+    return replay_test.job(args)
 
 
 def replay_test_job_name(state: FunctionState) -> str:
     """Return the name of the replay test's Job, or an empty string if there is no replay test."""
-    return f"trial-{naming.digest(str(state.function))}-{state.trial.id}" if state.trial else ""
+    return f"trial-{naming.digest(str(state.function))}-{state.replay_test.id}" if state.replay_test else ""
 
 
 def history_settings_of(deployment: Deployment | None, settings: AutomationSettings) -> HistorySettings:

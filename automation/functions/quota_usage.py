@@ -27,7 +27,7 @@ def usage_of(state: FunctionState) -> dict[str, int]:
     if state.is_gone:
         return {}
     # A replay test that passes rolls out its candidate without another check.
-    tested = state.trial.candidate if state.trial and state.trial.is_running else None
+    tested = state.replay_test.candidate if state.replay_test and state.replay_test.is_running else None
     deployments = (state.deployment, state.serving, tested)
     running = [deployment.configuration for deployment in deployments if deployment]
     peaks = [_usage_at_max_scale(configuration) for configuration in (state.configuration, *running)]

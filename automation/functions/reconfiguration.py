@@ -28,7 +28,7 @@ def configure(transition: Transition, event: FunctionDeploy) -> Decision:
         return transition.commit(replace(state, build=build), replies.configured(state.function, build))
     state, commands = reconfigure(transition, state, spec, resolve_handler(event, spec, state.deployment))
     # Settings that wait for a replay test reach the build when they have passed it.
-    is_held = state.trial is not None and state.trial.is_open
+    is_held = state.replay_test is not None and state.replay_test.is_open
     return Decision(state if is_held else replace(state, build=build), commands)
 
 

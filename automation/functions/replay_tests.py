@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
 from automation.functions.replay_verdicts import Verdict
-from automation.functions.state import Deployment, FunctionState, Trial
+from automation.functions.state import Deployment, FunctionState, ReplayTest
 from automation.functions.transition import Transition, author_of
 from automation.source.languages import DOCKERFILE
 from components import naming
@@ -17,7 +17,7 @@ from components.manifests.invocation_history import HistorySettings
 
 def required_replay_test(
     transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
-) -> Trial | None:
+) -> ReplayTest | None:
     """Return the replay test that a deployment must pass, or None if none is requested or useful."""
     request, running = transition.request, state.serving
     event = request.event
@@ -25,15 +25,15 @@ def required_replay_test(
     is_requested = (
         state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
     )
-    if request.passes_trial or not (is_requested or request.differing_calls is not None):
+    if request.passes_replay_test or not (is_requested or request.differing_calls is not None):
         return None
     if running is None or not may_differ(running, candidate):
         return None
     reason = replay_test_unsupported_reason(state.function, running, candidate)
-    return Trial(
+    return ReplayTest(
         id=naming.digest(str(state.function), event.meta.source, event.meta.id),
         candidate=replace(candidate, cause=transition.cause),
-        beside=running.number,
+        baseline_revision=running.number,
         began_at=transition.now,
         is_asked=is_requested,
         is_built=is_built,

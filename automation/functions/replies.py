@@ -19,7 +19,7 @@ from automation.functions.commands import Command, SendReply
 from automation.functions.description import describe_configuration, describe_rollout
 from automation.functions.inputs import PreparedBuild
 from automation.functions.plan_model import Plan
-from automation.functions.state import Build, FunctionState, Trial
+from automation.functions.state import Build, FunctionState, ReplayTest
 from automation.source.languages import DOCKERFILE
 
 
@@ -224,9 +224,9 @@ def service_created(state: FunctionState) -> Reply:
     return _deployment_reply(state, "service_created", "is being rolled out")
 
 
-def awaiting_replay_test(function: FunctionId, trial: Trial) -> Reply:
+def awaiting_replay_test(function: FunctionId, replay_test: ReplayTest) -> Reply:
     """Reply that the rollout waits for a replay test."""
-    fields: dict[str, object] = {"service_name": function.name, "trial_id": trial.id}
+    fields: dict[str, object] = {"service_name": function.name, "trial_id": replay_test.id}
     return Reply(
         status=HELD,
         message=f"{function.label} will be rolled out after it passes its replay test",

@@ -32,9 +32,9 @@ def choose_build_method(
 ) -> FunctionState:
     """Return the state with the image that its new build reuses, if any."""
     built = state.built
-    is_match = is_reusable(built, prepared.below_code, now)
-    if not is_match and is_reusable(prepared.alike, prepared.below_code, now):
-        built, is_match = prepared.alike, True
+    is_match = is_reusable(built, prepared.base_layers_hash, now)
+    if not is_match and is_reusable(prepared.similar_image, prepared.base_layers_hash, now):
+        built, is_match = prepared.similar_image, True
     if (
         built
         and is_match
@@ -42,16 +42,24 @@ def choose_build_method(
         and not (_has_new_vulnerabilities(state, built) or _requires_full_build(prepared))
     ):
         return replace(state, reuse=ImageReuse(image=built.image), built=built)
-    if not prepared.below_code:
+    if not prepared.base_layers_hash:
         return replace(state, reuse=None, built=None)
-    if not (built and is_match and built.unfit):
-        built = BuiltImage(below_code=prepared.below_code, began_at=now, unfit=prepared.unfit)
+    if not (built and is_match and built.needs_full_build):
+        built = BuiltImage(
+            base_layers_hash=prepared.base_layers_hash,
+            began_at=now,
+            needs_full_build=prepared.needs_full_build,
+        )
     return replace(state, reuse=None, built=built)
 
 
-def is_reusable(built: BuiltImage | None, below_code: str, now: datetime.datetime) -> bool:
+def is_reusable(built: BuiltImage | None, base_layers_hash: str, now: datetime.datetime) -> bool:
     """Whether an image is recent and has these base layers."""
-    return built is not None and built.below_code == below_code and now - built.began_at < MAX_REUSE_AGE
+    return (
+        built is not None
+        and built.base_layers_hash == base_layers_hash
+        and now - built.began_at < MAX_REUSE_AGE
+    )
 
 
 def is_small(state: FunctionState, context_bytes: int) -> bool:
@@ -70,19 +78,19 @@ def mark_pushed_in_process(state: FunctionState) -> FunctionState:
 
 def record_reusable_image(state: FunctionState, image: str) -> FunctionState:
     """Return the state with the latest build's image recorded for later reuse."""
-    if state.reuse or state.built is None or state.built.unfit or "@" not in image:
+    if state.reuse or state.built is None or state.built.needs_full_build or "@" not in image:
         return state
     return replace(state, built=replace(state.built, image=image))
 
 
 def compiler_tag(state: FunctionState) -> str:
     """Return the tag under which a build caches its compiler. Empty if nothing is compiled."""
-    base_hash = state.built.below_code if state.built else ""
+    base_hash = state.built.base_layers_hash if state.built else ""
     return base_hash if base_hash.startswith(COMPILED_HASH_PREFIX) else ""
 
 
 def fall_back_to_full_build(
-    state: FunctionState, build: Build, now: datetime.datetime, *, unfit: bool = False
+    state: FunctionState, build: Build, now: datetime.datetime, *, needs_full_build: bool = False
 ) -> FunctionState:
     """Return the state with a full build in place of a build that would have reused an image.
 
@@ -96,7 +104,7 @@ def fall_back_to_full_build(
         started_at=now,
         lost_at=None if timeout is None else now + timeout,
     )
-    built = state.built and replace(state.built, began_at=now, image="", unfit=unfit)
+    built = state.built and replace(state.built, began_at=now, image="", needs_full_build=needs_full_build)
     return replace(state, build=full_build, reuse=None, built=built)
 
 

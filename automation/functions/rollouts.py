@@ -13,9 +13,16 @@ from automation.events.model import (
 )
 from automation.functions import access, replay_tests, replies, revisions
 from automation.functions.commands import ApplyStack
-from automation.functions.inputs import BlockedRoute, RolloutObserved, TrialEnded
+from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import Decision
-from automation.functions.state import TOO_MANY_FAILED_CALLS, Deployment, FunctionState, Rollout, Trial, Watch
+from automation.functions.state import (
+    TOO_MANY_FAILED_CALLS,
+    Deployment,
+    FunctionState,
+    ReplayTest,
+    Rollout,
+    Watch,
+)
 from automation.functions.transition import Transition, with_author
 
 # A new revision is rolled back if it keeps failing, is not ready in time, or has too many failed invocations.
@@ -242,7 +249,7 @@ def roll_out(
     """Roll out a deployment and reply with `reply`, unless it must first pass a replay test."""
     replay_test = replay_tests.required_replay_test(transition, state, deployment, steps)
     if replay_test and not replay_test.passes:
-        waiting_state = replace(state, trial=replay_test)
+        waiting_state = replace(state, replay_test=replay_test)
         return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, replay_test))
     state = (
         _roll_out_candidate(transition, state, replay_test)
@@ -264,14 +271,14 @@ def _restricts_access(state: FunctionState) -> bool:
 def end_replay_test(transition: Transition) -> Decision:
     """Record a replay test's verdict, and roll out its candidate if it passed."""
     before, result = transition.state, transition.stimulus
-    assert isinstance(result, TrialEnded)
-    if before.trial is None or before.trial.id != result.id or not before.trial.is_running:
+    assert isinstance(result, ReplayTestEnded)
+    if before.replay_test is None or before.replay_test.id != result.id or not before.replay_test.is_running:
         return Decision(before, ())
-    replay_test = replace(before.trial, verdict=result.verdict)
+    replay_test = replace(before.replay_test, verdict=result.verdict)
     state = (
         _roll_out_candidate(transition, before, replay_test)
         if replay_test.passes
-        else replace(before, trial=replay_test)
+        else replace(before, replay_test=replay_test)
     )
     apply = ApplyStack(message=f"replay test {replay_test.id}: {result.verdict.text}")
     return Decision(with_author(before, state, None), (apply,))
@@ -279,21 +286,23 @@ def end_replay_test(transition: Transition) -> Decision:
 
 def _promote_candidate(transition: Transition, event: FunctionPromote) -> Decision:
     """Roll out a replay test's candidate. The event must name it, to distinguish it from a canary."""
-    state, replay_test = transition.state, transition.state.trial
-    if replay_test is None or replay_test.id != event.trial or not replay_test.is_open:
+    state, replay_test = transition.state, transition.state.replay_test
+    if replay_test is None or replay_test.id != event.replay_test or not replay_test.is_open:
         hint = (
             f"; the open replay test is {replay_test.id}"
             if replay_test and replay_test.is_open
             else "; deploy it again"
         )
         raise InvalidEvent(
-            f"trial: {state.function} has no change waiting in replay test {event.trial}{hint}"
+            f"trial: {state.function} has no change waiting in replay test {event.replay_test}{hint}"
         )
     state = _roll_out_candidate(transition, replace(state, desired_at=transition.time), replay_test)
     return transition.commit(state, replies.service_created(state))
 
 
-def _roll_out_candidate(transition: Transition, state: FunctionState, replay_test: Trial) -> FunctionState:
+def _roll_out_candidate(
+    transition: Transition, state: FunctionState, replay_test: ReplayTest
+) -> FunctionState:
     """Return the state with a replay test's candidate deployed. Its cause stays the original event."""
     candidate, build, running = replay_test.candidate, state.build, state.deployment
     if running and build and build.is_unfinished:
@@ -303,7 +312,7 @@ def _roll_out_candidate(transition: Transition, state: FunctionState, replay_tes
     state = start_rollout(transition, replace(state, build=build), candidate, steps=replay_test.canary)
     assert state.deployment is not None
     deployment = replace(state.deployment, cause=replay_test.candidate.cause)
-    return replace(state, deployment=deployment, trial=replace(replay_test, revision=deployment.number))
+    return replace(state, deployment=deployment, replay_test=replace(replay_test, revision=deployment.number))
 
 
 def restart_after_service_loss(transition: Transition) -> FunctionState:
@@ -448,7 +457,7 @@ def _apply_if_changed(before: FunctionState, after: FunctionState) -> Decision:
 def promote(transition: Transition) -> Decision:
     """Give the newest deployment the traffic percentage that the event requests."""
     event, state = transition.event(FunctionPromote), transition.state
-    if event.trial and state.deployment:
+    if event.replay_test and state.deployment:
         return _promote_candidate(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)

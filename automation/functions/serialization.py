@@ -19,7 +19,7 @@ from automation.events.model import FunctionId
 from automation.functions import compat
 from automation.functions.plan_model import PendingApproval
 from automation.functions.spec import Spec
-from automation.functions.state import FunctionState
+from automation.functions.state import STORED_AS, FunctionState
 
 VERSION: Final = 1
 
@@ -45,7 +45,7 @@ class UnreadableRecord(ValueError):
 def dumps(state: FunctionState) -> str:
     """Serialize the state as JSON. `loads` is the inverse."""
     approval_fields = {
-        f"parked_{name}": getattr(state.parked, name, None) for name in _TOP_LEVEL_APPROVAL_FIELDS
+        f"parked_{name}": getattr(state.pending_approval, name, None) for name in _TOP_LEVEL_APPROVAL_FIELDS
     }
     data = {
         "version": VERSION,
@@ -88,7 +88,8 @@ def _fields(item: Any) -> dict[str, Any]:
     """Return a dataclass's non-empty fields."""
     # In a spec, an empty string means that there is none, and None that it is not recorded.
     empty = (None, ()) if isinstance(item, Spec) else (None, "", ())
-    values = {key: value for key, value in vars(item).items() if value not in empty}
+    stored_names = _stored_names(type(item))
+    values = {stored_names.get(key, key): value for key, value in vars(item).items() if value not in empty}
     if values.get("configuration") == EMPTY_CONFIGURATION:
         del values["configuration"]
     return values | values.pop(_NEWER_FIELDS) if _NEWER_FIELDS in values else values
@@ -108,11 +109,20 @@ def _to_json(value: Any) -> Any:
 def _from_json(kind: Any, data: dict[str, Any]) -> Any:
     """Return the dataclass instance for data that `_fields` produced."""
     field_names, readers = _shape(kind)
+    if stored_names := _stored_names(kind):
+        own_names = {stored: name for name, stored in stored_names.items()}
+        data = {own_names.get(name, name): value for name, value in data.items()}
     values = data | {name: read(data[name]) for name, read in readers if name in data}
     if field_names.issuperset(data):
         return kind(**values)
     newer = {name: values.pop(name) for name in data.keys() - field_names}
     return _with_newer_fields(kind)(**values, **{_NEWER_FIELDS: newer})
+
+
+@cache
+def _stored_names(kind: Any) -> dict[str, str]:
+    """Return the stored names of a dataclass's fields that have since been renamed."""
+    return {spec.name: spec.metadata[STORED_AS] for spec in fields(kind) if STORED_AS in spec.metadata}
 
 
 @cache

@@ -72,7 +72,7 @@ def apply_settings(before: Spec, event: FunctionDeploy) -> AppliedSettings:
         jobs=before.jobs if event.keeps_jobs else event.jobs,
     )
     if event.layers is None:
-        configuration = before.configuration.with_fields_from(event.configuration, event.said)
+        configuration = before.configuration.with_fields_from(event.configuration, event.specified_fields)
         return AppliedSettings(replace(spec, configuration=configuration), runtime=event.runtime)
     applied = _apply_layers(before, spec, event.layers)
     if HANDLER in applied.gone and event.handler is None:

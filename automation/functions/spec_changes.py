@@ -41,8 +41,8 @@ def _select_retried(
     """Return what a retry repeats. If later changes have replaced that, their settings stay."""
     if event.revision and (rebuilt := state.find_deployment(event.revision)):
         return rebuilt
-    if state.trial and state.trial.is_open and state.trial.is_built:
-        return state.trial.candidate
+    if state.replay_test and state.replay_test.is_open and state.replay_test.is_built:
+        return state.replay_test.candidate
     return build if build.is_unfinished else running
 
 

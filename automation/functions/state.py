@@ -30,6 +30,9 @@ from automation.functions.replay_verdicts import Verdict
 from automation.functions.spec import EMPTY_SPEC, Spec
 from components.manifests.invocation_records import RecordSupport
 
+STORED_AS: Final = "stored_as"
+"""Field metadata with the name that records have for a field, if that is not the field's own."""
+
 
 class BuildStatus(enum.StrEnum):
     """Status of a build."""
@@ -176,13 +179,13 @@ class Build:
 class BuiltImage:
     """The image of the last full build, which later builds can reuse with new code."""
 
-    below_code: str
+    base_layers_hash: str = field(metadata={STORED_AS: "below_code"})
     """Hash of everything in it except the last layer, which is the code."""
     began_at: datetime.datetime
     """When its build started and pulled the newest base image."""
     image: str = ""
     """The image reference by digest. Empty until its build has succeeded."""
-    unfit: bool = False
+    needs_full_build: bool = field(default=False, metadata={STORED_AS: "unfit"})
     """Whether its last layer turned out not to be the code."""
 
 
@@ -359,12 +362,12 @@ class Rollout:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Trial:
+class ReplayTest:
     """A replay test, which tests a deployment on recorded invocations before it gets traffic."""
 
     id: str
     candidate: Deployment
-    beside: int
+    baseline_revision: int = field(metadata={STORED_AS: "beside"})
     """Number of the deployment that it is compared with."""
     began_at: datetime.datetime
     is_asked: bool = False
@@ -489,9 +492,9 @@ class FunctionState:
     """Rollout of the newest deployment, or None if it is complete."""
     canary: tuple[int, ...] = ()
     """Canary traffic percentages for the latest build only. If empty, the configured steps apply."""
-    tried_build: str = ""
+    tested_build: str = field(default="", metadata={STORED_AS: "tried_build"})
     """Name of the Job of a build whose sender requested a replay test, or empty."""
-    trial: Trial | None = None
+    replay_test: ReplayTest | None = field(default=None, metadata={STORED_AS: "trial"})
     """The latest replay test, if any."""
     approved: str = ""
     """The digest of the latest build's approved outcome, or empty. See `build_outcome_digest`."""
@@ -506,7 +509,7 @@ class FunctionState:
     """Last few early cancellations, oldest first."""
     outbox: tuple[OutboxEvent, ...] = ()
     """Unsent events about recorded changes, in send order."""
-    parked: PendingApproval | None = None
+    pending_approval: PendingApproval | None = field(default=None, metadata={STORED_AS: "parked"})
     """The event whose plan is pending approval, or None."""
     drift: Drift | None = None
     """The drift that the last check found, or None."""
@@ -590,7 +593,7 @@ class FunctionState:
     @property
     def build_needs_replay_test(self) -> bool:
         """Whether the sender of the latest build requested a replay test."""
-        return self.build is not None and self.build.job_name == self.tried_build
+        return self.build is not None and self.build.job_name == self.tested_build
 
     @property
     def serving(self) -> Deployment | None:

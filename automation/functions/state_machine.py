@@ -58,10 +58,10 @@ from automation.functions.inputs import (
     ImageScanned,
     Input,
     Reconcile,
+    ReplayTestEnded,
     RolloutObserved,
     ServiceLost,
     TombstoneExpired,
-    TrialEnded,
 )
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState, Phase
@@ -119,7 +119,7 @@ _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
     FunctionPromote: rollouts.promote,
     RolloutObserved: rollouts.observe,
     ServiceLost: rollouts.record_service_loss,
-    TrialEnded: rollouts.end_replay_test,
+    ReplayTestEnded: rollouts.end_replay_test,
 }
 
 TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
@@ -146,7 +146,9 @@ def after_build(state: FunctionState, request: EventInput, now: datetime.datetim
     """
     if not isinstance(request.event, BuildRequest) or state.build is None or not state.build.is_live:
         return state
-    return with_build_completed(state, replace(request, scan_policy=ALLOW_ALL, passes_trial=True), now)[0]
+    return with_build_completed(state, replace(request, scan_policy=ALLOW_ALL, passes_replay_test=True), now)[
+        0
+    ]
 
 
 def with_build_completed(

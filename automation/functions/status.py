@@ -164,7 +164,7 @@ def _address_condition(name: str, problem: Json) -> Condition:
 
 
 def deployment_outcome(
-    description: Json, revision: int | None, build: str = "", trial: str = ""
+    description: Json, revision: int | None, build: str = "", replay_test: str = ""
 ) -> Condition | None:
     """Return the condition of one deployment, or None if it is ready.
 
@@ -174,8 +174,8 @@ def deployment_outcome(
     status, name, latest = status_of(description), function_name(description), description["build"] or {}
     if description["phase"] == "deleted":
         return _deletion_condition(description)
-    test = matching_replay_test(description, build, trial)
-    if (test or trial) and not (revision := test.get("revision")):
+    test = matching_replay_test(description, build, replay_test)
+    if (test or replay_test) and not (revision := test.get("revision")):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
         return test_condition or _superseded_condition(
             None, f"your replay test of {name} was aborted", f"get {name}"
@@ -211,11 +211,11 @@ def deployment_outcome(
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
 
 
-def matching_replay_test(description: Json, build: str, trial: str) -> Json:
+def matching_replay_test(description: Json, build: str, replay_test: str) -> Json:
     """Return a function's latest replay test if it has this ID or build, or else an empty one."""
     test, latest = description.get("trial") or {}, description["build"] or {}
     is_built = build and test.get("build_id") == build and latest.get("status") == "succeeded"
-    return test if is_built or (trial and test.get("id") == trial) else {}
+    return test if is_built or (replay_test and test.get("id") == replay_test) else {}
 
 
 def _deployed_by(description: Json, number: int | None) -> str | None:
@@ -465,16 +465,17 @@ def _loop_conditions(description: Json, observed: Observed) -> Iterator[Conditio
 
 
 def _decision_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
-    rollout, parked = description["rollout"] or {}, description["parked"]
-    if parked:
-        plan, by = parked["plan_id"], parked.get("parked_by")
+    rollout, pending_approval = description["rollout"] or {}, description["parked"]
+    if pending_approval:
+        plan, by = pending_approval["plan_id"], pending_approval.get("parked_by")
         yield Condition(
             reason=Reason.APPROVAL,
             level=Level.ASKS,
             title=f"A change by {by} is pending approval" if by else "A change is pending approval",
-            cause="; ".join(parked.get("summary") or ()) or texts.describe_pending_intent(parked["type"]),
+            cause="; ".join(pending_approval.get("summary") or ())
+            or texts.describe_pending_intent(pending_approval["type"]),
             note="Another user must approve it." if by else "",
-            since=parked["parked_at"],
+            since=pending_approval["parked_at"],
             by=by,
             remedies=(Remedy(label="Review the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )

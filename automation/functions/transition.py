@@ -21,7 +21,7 @@ from automation.events.model import (
 )
 from automation.functions import access, spec_changes
 from automation.functions.commands import ApplyStack, Command, RemoveContexts
-from automation.functions.inputs import EventInput, Input, RolloutObserved, TrialEnded
+from automation.functions.inputs import EventInput, Input, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.spec import Spec
 from automation.functions.state import (
@@ -51,10 +51,10 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
         authors[build.build_id] = _author(request, authors.get(previous_build_id), build_id=build.build_id)
     if deployment and (before.deployment is None or deployment.number != before.deployment.number):
         requester = authors.pop(deployment.build_id, None)
-        if state.trial and state.trial.revision == deployment.number:
+        if state.replay_test and state.replay_test.revision == deployment.number:
             approver = _author(request).approver if request else ""
-            requester = state.trial.author and replace(
-                state.trial.author, approver=approver or state.trial.author.approver
+            requester = state.replay_test.author and replace(
+                state.replay_test.author, approver=approver or state.replay_test.author.approver
             )
         elif request:
             requester = requester if isinstance(request.event, BuildComplete) else _author(request)
@@ -86,8 +86,8 @@ def _author(request: EventInput, before: Author | None = None, build_id: str = "
     commit: Commit | None = event.commit if isinstance(event, FunctionDeploy) else None
     return Author(
         build_id=build_id,
-        name=request.parked_by or sender,
-        approver=sender if request.parked_by else "",
+        name=request.requested_by or sender,
+        approver=sender if request.requested_by else "",
         commit=before.commit if is_retry and before else commit,
     )
 
@@ -243,14 +243,14 @@ class Transition:
         """The ID that deployments and commands record as their cause."""
         if isinstance(self.stimulus, RolloutObserved):
             return f"rollout-of-{self.stimulus.number}"
-        if isinstance(self.stimulus, TrialEnded):
+        if isinstance(self.stimulus, ReplayTestEnded):
             return f"trial-{self.stimulus.id}"
         return self.meta.id if isinstance(self.stimulus, EventInput) else "drift"
 
     @property
     def policy(self) -> RolloutPolicy:
         """The environment's rollout policy."""
-        if isinstance(self.stimulus, EventInput | TrialEnded):
+        if isinstance(self.stimulus, EventInput | ReplayTestEnded):
             return self.stimulus.policy
         return self.state.rollout.policy if self.state.rollout else RolloutPolicy()
 
@@ -290,11 +290,11 @@ class Transition:
         """
         meta, reason = self.meta, self.reason
         state = with_author(self.state, access.with_withdrawal(state), self.request)
-        event, replay_test = self.request.event, state.trial
+        event, replay_test = self.request.event, state.replay_test
         deploys = state.deployment != self.state.deployment and not isinstance(event, FunctionRestart)
         supersedes_test = deploys or isinstance(event, BuildRequest | FunctionRollback)
-        if supersedes_test and replay_test and replay_test.is_open and replay_test is self.state.trial:
-            state = replace(state, trial=replace(replay_test, is_dropped=True))
+        if supersedes_test and replay_test and replay_test.is_open and replay_test is self.state.replay_test:
+            state = replace(state, replay_test=replace(replay_test, is_dropped=True))
             reply = reply.with_notes(
                 [f"this replaces the change that is waiting in replay test {replay_test.id}"]
             )

@@ -9,7 +9,7 @@ from automation import schemas
 from automation.events.encoding import to_structured_body
 from automation.events.http_binding import STRUCTURED
 from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, derive_event_id, encode
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from kn_common.state_storage.system import REAL, System
 from monitor.failures import Reason
@@ -270,7 +270,11 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
 
 def probe_event(system: System = REAL) -> Message:
     """Return an event without subscribers, to test whether the Broker accepts events."""
-    attributes = {"id": str(system.uuid()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
+    attributes = {
+        "id": str(system.uuid()),
+        "type": f"{TYPE_PREFIX}trial",
+        "source": "io.knative.lambda/builder",
+    }
     return structured(attributes, has_sender=True)
 
 

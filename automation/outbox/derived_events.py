@@ -31,7 +31,7 @@ from automation.events.model import (
     derive_event_id,
 )
 from automation.events.scan_policy import VULNERABILITIES, Exposure
-from automation.events.types import LEGACY
+from automation.events.types import LEGACY_TYPE_PREFIX
 from automation.functions.drift import Drift
 from automation.functions.spec import Spec
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, Phase
@@ -78,8 +78,10 @@ class StateChange:
     @property
     def starts_approval(self) -> bool:
         """Whether the event starts to wait for approval."""
-        parked, previous = self.after.parked, self.before.parked
-        return parked is not None and (previous is None or previous.plan_id != parked.plan_id)
+        pending_approval, previous = self.after.pending_approval, self.before.pending_approval
+        return pending_approval is not None and (
+            previous is None or previous.plan_id != pending_approval.plan_id
+        )
 
     @property
     def cause(self) -> EventMeta:
@@ -372,7 +374,7 @@ def _alert_events(change: StateChange) -> Iterator[_EventData]:
 def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
     """Yield the alerts that start or end: pending plans, failures, drift and vulnerabilities."""
     before, after, name = change.before, change.after, change.after.function.name
-    if change.starts_approval and (plan := after.parked):
+    if change.starts_approval and (plan := after.pending_approval):
         summary = f"a change to {name} is pending approval (gates: {', '.join(plan.rules)})"
         ids = {"planId": plan.plan_id, "eventId": plan.id, "eventType": plan.type}
         lines = "; ".join(plan.summary or plan.steps)
@@ -439,7 +441,7 @@ def _audit_events(change: StateChange) -> Iterator[_EventData]:
     assert handled is not None
     data = {
         **identity_fields(state),
-        "action": event.meta.type.removeprefix(LEGACY).removeprefix(f"{PREFIX}command."),
+        "action": event.meta.type.removeprefix(LEGACY_TYPE_PREFIX).removeprefix(f"{PREFIX}command."),
         "resource": "function",
         "resourceName": str(state.function),
         "user": event.meta.user,

@@ -485,10 +485,10 @@ class InvocationHistory:
             f"{_REPLAY_REPORTS_PREFIX}{function}", json.dumps(report).encode(), "application/json"
         )
 
-    def report(self, function: FunctionId, trial: str, *, with_data: bool) -> list[Json]:
+    def report(self, function: FunctionId, replay_test: str, *, with_data: bool) -> list[Json]:
         """Return the per-invocation results of a replay test. Empty if it is not the latest test."""
         stored = json.loads(self._objects.get(f"{_REPLAY_REPORTS_PREFIX}{function}") or "{}")
-        results: list[Json] = stored["calls"] if stored.get("id") == trial else []
+        results: list[Json] = stored["calls"] if stored.get("id") == replay_test else []
         if with_data:
             return results
         return [
@@ -506,7 +506,7 @@ class InvocationHistory:
             return
         try:
             self._store(new, ())
-            if old.trial:
+            if old.replay_test:
                 self.save_report(new.function, {})
         except PlatformError as error:  # it is never shown, and the bucket's lifecycle rule deletes it
             _LOG.warning(

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.runs.record import RUNNING, Run
 
 _FUNCTION_SOURCE: Final = "io.knative.lambda/"
 """Precedes the function's name in the default source of its events."""
-_SYNCHRONOUS: Final = f"{NEWER}invoke.sync"
+_SYNCHRONOUS: Final = f"{TYPE_PREFIX}invoke.sync"
 _TIME_PRECISION: Final = datetime.timedelta(milliseconds=2)
 """Records have their end in whole milliseconds."""
 

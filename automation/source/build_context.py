@@ -77,7 +77,7 @@ class BuildContext:
     handler: str
     """The handler that the wrapper calls, or `Dockerfile` if the folder has its own Dockerfile."""
     language: str
-    below_code: str = ""
+    base_layers_hash: str = ""
     """See `image_layers.below_code`."""
 
 
@@ -125,7 +125,7 @@ def assemble(
         archive=archive,
         handler=detected.with_web_prefix(handler),
         language=detected.language.name,
-        below_code=base_digest,
+        base_layers_hash=base_digest,
     )
 
 

@@ -24,7 +24,7 @@ from automation.events.model import (
     Sender,
     ServiceDelete,
 )
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.periodic_tasks import Isolated, ShouldStop
 from automation.requesters import requester
 from automation.stage_expiries import Expiry
@@ -159,7 +159,7 @@ class StageManager:
             meta = EventMeta(
                 id=event_id,
                 source=_SOURCE,
-                type=f"{NEWER}command.service.delete",
+                type=f"{TYPE_PREFIX}command.service.delete",
                 correlation_id=event_id,
                 sender=sender,
             )

@@ -17,7 +17,7 @@ import psutil
 from benchmarks.delivery.functions import ECHO, TENANT
 from benchmarks.delivery.load import Target
 from components import naming
-from components.event_paths import FOREIGN_EVENTS_PATH
+from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests import consumer
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
 from kn_common.ports import reserve_port
@@ -208,7 +208,7 @@ async def triggers_path(setup: Setup) -> AsyncIterator[Target]:
         await asyncio.to_thread(eventually, broker.is_listening)
         async with _run_service(setup, ROOT, broker.url) as (service_url, service):
             broker.deliver(declared["spec"]["delivery"], service_url)
-            broker.subscribe(triggers[naming.FOREIGN_EVENTS_TRIGGER], service_url + FOREIGN_EVENTS_PATH)
+            broker.subscribe(triggers[naming.CUSTOM_EVENTS_TRIGGER], service_url + CUSTOM_EVENTS_PATH)
             broker.subscribe(triggers[naming.function_name(TENANT, ECHO)], setup.function_url)
             children = psutil.Process().children()
             knative = [child.pid for child in children if _name(child) in ("ingress", "dispatcher")]

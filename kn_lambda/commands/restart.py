@@ -60,4 +60,4 @@ def wait_for_restart(
     """Wait until the restart's revision is ready, and return the function. Raises CommandError."""
     with rollout.explain_interrupt(name):
         revision, replay_test_id = reply.get("revision"), reply.get("trial_id", "")
-        return rollout.wait(service, name, revision, deadline, output, trial=replay_test_id)
+        return rollout.wait(service, name, revision, deadline, output, replay_test_id=replay_test_id)

@@ -109,9 +109,9 @@ def _store(
         details = {"secret": secret.name, **fields, "restarts": restarts}
         print_dry_run(output, f"{sizes} would be stored in {place}", names[0], **details)
         return Exit.DONE
-    is_parked = change["status"] == "parked"
-    output.info(f"submitted {sizes} for {place}" if is_parked else f"stored {sizes} in {place}")
-    if not (is_parked or args.no_wait):
+    is_pending_approval = change["status"] == "parked"
+    output.info(f"submitted {sizes} for {place}" if is_pending_approval else f"stored {sizes} in {place}")
+    if not (is_pending_approval or args.no_wait):
         change = secret_rotation.wait(service, change, rollout.deadline(args.timeout), output)
     status = secret_rotation.report(service, change, args, output)
     hidden = _warn_of_plain_variables(service, secret.owner, values, references, args, output)

@@ -159,17 +159,17 @@ def report(service: Service, change: Change, args: Namespace, output: Output) ->
 
 def describe_restarts(change: Change, args: Namespace) -> list[dict[str, Any]]:
     """Return `restarts` of the command's JSON output."""
-    is_parked = change["status"] == "parked"
+    is_pending_approval = change["status"] == "parked"
     unfinished = "planned" if args.plan else "started" if args.no_wait else "not_ready"
     approval = f"the restart requires approval ({', '.join(change['gates'])})" if change["gates"] else None
-    results = {"started": "pending_approval" if is_parked else unfinished}
+    results = {"started": "pending_approval" if is_pending_approval else unfinished}
     return [
         {
             "name": restart["name"],
             "result": results.get(restart["result"], restart["result"]),
             "message": restart["message"] or approval,
             "revision": restart["revision"],
-            "plan_id": change["id"] if is_parked else restart.get("plan_id"),
+            "plan_id": change["id"] if is_pending_approval else restart.get("plan_id"),
         }
         for restart in change["restarts"]
     ]

@@ -1,4 +1,4 @@
-"""The programs that run in a replay test's pod (see `components/manifests/trial.py`).
+"""The programs that run in a replay test's pod (see `components/manifests/replay_test.py`).
 
 `guard` waits until the pod has no network access. `caller` replays recorded invocations against two instances
 of the old code and one of the new code. `comparison` evaluates each invocation, using what `variation` has

@@ -25,7 +25,9 @@ def format_command(event: Mapping[str, Any]) -> str:
     command, field = _COMMANDS.get(short_event_type(event["type"]), ("", ""))
     reason = data.pop("reason", None) if command.startswith(("rollback", "promote", "delete")) else None
     value = data.pop(field, None)
-    trial = ["--replay-test", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
+    replay_test = (
+        ["--replay-test", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
+    )
     if not command or data or not event.get("subject"):
         subject = ["--subject", event["subject"]] if event.get("subject") else []
         return _shell_join("send", event["type"], *subject, _to_json(event.get("data") or {}))
@@ -33,7 +35,11 @@ def format_command(event: Mapping[str, Any]) -> str:
         return _shell_join(*command.split(), value or event["subject"])
     positional = [] if value is None else [_to_json(value) if field == "payload" else str(value)]
     return _shell_join(
-        *command.split(), event["subject"], *positional, *trial, *(["--reason", reason] if reason else [])
+        *command.split(),
+        event["subject"],
+        *positional,
+        *replay_test,
+        *(["--reason", reason] if reason else []),
     )
 
 

@@ -18,7 +18,7 @@ from starlette.responses import Response
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME, is_function_id
 from automation.events.model import FunctionId
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import Query
 from automation.source import build_context
 from automation.source.build_context import File
@@ -176,7 +176,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         changed = {path: text for path, text in submitted.items() if current.texts.get(path) != text}
         with await automation.code.open_revision(function, newest["revision"]) as archive:
             packed_archive = await asyncio.to_thread(edit_archive, archive, changed)
-        event = event_from_form({"type": f"{NEWER}command.service.update", "subject": str(function)})
+        event = event_from_form({"type": f"{TYPE_PREFIX}command.service.update", "subject": str(function)})
         event["data"] = {
             "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
             "spec": {"source": await _store_archive(console, function, *packed_archive)},
@@ -207,7 +207,9 @@ def endpoints(console: Console) -> list[Endpoint]:
                 raise InvalidEvent(
                     f"{function} already exists; choose another name, or edit the code on the function's page"
                 )
-            event = event_from_form({"type": f"{NEWER}command.function.deploy", "subject": str(function)})
+            event = event_from_form(
+                {"type": f"{TYPE_PREFIX}command.function.deploy", "subject": str(function)}
+            )
             event["data"] = _deploy_data(function, fields)
             event["data"]["spec"]["source"] = await _store_form_files(console, function, fields)
             reply = await send_for_reply(console, request, event)

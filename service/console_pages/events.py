@@ -18,7 +18,7 @@ from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import TENANT_ATTRIBUTE
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
-from automation.events.types import LEGACY, NEWER, TYPES
+from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.runs.record import run_id
 from service import strict_json
@@ -41,7 +41,7 @@ def title_of(event_type: str) -> str:
 
 
 def _with_prefix(*names: str) -> tuple[str, ...]:
-    return tuple(NEWER + name for name in names)
+    return tuple(TYPE_PREFIX + name for name in names)
 
 
 _FUNCTIONS: Final = _with_prefix(
@@ -60,8 +60,8 @@ _GROUPS: Final[Mapping[str, Sequence[str]]] = {
     "Functions": _FUNCTIONS,
     "Invocations": _INVOCATIONS,
     "Builds": _BUILDS,
-    "Sent by platform components": [name for name in _OTHER_TYPES if not name.startswith(LEGACY)],
-    "Legacy event types": [name for name in _OTHER_TYPES if name.startswith(LEGACY)],
+    "Sent by platform components": [name for name in _OTHER_TYPES if not name.startswith(LEGACY_TYPE_PREFIX)],
+    "Legacy event types": [name for name in _OTHER_TYPES if name.startswith(LEGACY_TYPE_PREFIX)],
 }
 """All accepted event types."""
 
@@ -98,7 +98,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             data = invocation_data(fields.get("payload", "null"), strict_json.loads)
             event = event_from_form(
-                {"type": f"{NEWER}invoke.sync", "subject": fields.get("function", ""), "data": data}
+                {"type": f"{TYPE_PREFIX}invoke.sync", "subject": fields.get("function", ""), "data": data}
             )
             started_at = time.perf_counter()
             response = await send_event(console, request, event)

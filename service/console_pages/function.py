@@ -92,7 +92,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         await require_function(function_id, automation.check_drift)
         return redirect_to(f"/console/functions/{function_id}?looked")
 
-    async def trial(request: Request) -> Response:
+    async def replay_test(request: Request) -> Response:
         function_id = function_from_path(request)
         description = await require_function(function_id, describe)
         blocked = status_of(description).first(Reason.TRIED)
@@ -100,7 +100,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             request,
             "trial",
             name=str(function_id),
-            trial=await get_replay_test(automation, request, description),
+            replay_test=await get_replay_test(automation, request, description),
             ways=[remedy for remedy in blocked.remedies if remedy.event] if blocked else [],
         )
 
@@ -111,7 +111,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     return [
         Endpoint("GET", FUNCTION_PATH, function),
         Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
-        Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
+        Endpoint("GET", f"{FUNCTION_PATH}/trial", replay_test),
         Endpoint("GET", "/console/builds/{build_id}", build),
     ]
 

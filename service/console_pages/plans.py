@@ -56,7 +56,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             (sender.name, *sender.also), (pending_plan["parked_by"] or "",)
         )
         return console.page(
-            request, "plan", place="plans", parked=pending_plan, own=is_own_plan, plan=plan, problem=problem
+            request,
+            "plan",
+            place="plans",
+            pending_approval=pending_plan,
+            own=is_own_plan,
+            plan=plan,
+            problem=problem,
         )
 
     async def preview_changes(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:

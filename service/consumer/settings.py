@@ -87,7 +87,7 @@ def _read_routes(variables: Variables, environment: str) -> Routes:
     return Routes(
         service_url=variables.required("SUBSCRIBER_URL", WEB_URL),
         service_types=frozenset(filter(None, types.split(","))),
-        foreign_events_url=variables.text("FOREIGN_EVENTS_URL", WEB_URL),
+        custom_events_url=variables.text("FOREIGN_EVENTS_URL", WEB_URL),
         service_timeout_seconds=variables.seconds("DELIVERY_TIMEOUT_SECONDS", 30),
         function_url=variables.text("FUNCTION_URL", FUNCTION_URL),
         namespace=variables.text("NAMESPACE", LABEL) or naming.namespace(environment),

@@ -15,7 +15,7 @@ from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Qu
 from automation.builds.logs import LogChunk
 from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, TENANT_ID, Syntax
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.provenance import PAYLOAD_TYPE, ProvenanceQueries, digest_hex
 from components import stages
 from service.cloudevents import Received, parse_received, reply_body
@@ -182,7 +182,7 @@ async def _send_command(
     attributes = {
         "specversion": "1.0",
         "id": event_id,
-        "type": f"{NEWER}command.build.{kind}",
+        "type": f"{TYPE_PREFIX}command.build.{kind}",
         "source": service.settings.source,
         "subject": f"{build.third_party_id}/{build.parser_id}",
     }

@@ -107,7 +107,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             queued, overflow, complete = await automation.backlogs.purge(function)
         return JSONResponse({"purged": queued + overflow, "overflow": overflow, "complete": complete})
 
-    async def trial(request: Request) -> Response:
+    async def replay_test(request: Request) -> Response:
         description = await require_function(function_from_path(request), live_status.describe)
         return JSONResponse(await get_replay_test(automation, request, description))
 
@@ -150,7 +150,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     return [
         Endpoint("GET", "/functions", list_functions),
         Endpoint("GET", FUNCTION_PATH, get_function),
-        Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
+        Endpoint("GET", f"{FUNCTION_PATH}/trial", replay_test),
         Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
         Endpoint("DELETE", f"{FUNCTION_PATH}/backlog", purge_backlog),
         Endpoint("GET", "/unknown-functions", list_unknown),

@@ -14,7 +14,7 @@ from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import PLAN_ID, TENANT_ID, Fields, Syntax, format_value
 from automation.events.model import Event, FunctionId, Reply, Sender
-from automation.functions.approval_policy import PARKED, ApprovalOutcome
+from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutcome
 from automation.functions.plan_model import PendingApproval
 from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
 from automation.secret_changes import SecretChange, Status
@@ -112,7 +112,7 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
         sender, message = pending[0]["parked_by"], await readers.call(plans.read_event, plan_id)
         context.sender = Sender(name=sender) if sender else None
         event, reply = await resend_event(service, context, plan_id, {})
-        if reply.status != PARKED or message is None:
+        if reply.status != PENDING_APPROVAL or message is None:
             return event, reply  # It no longer matches an approval gate.
         await service.cloud_events.store_plan_event(reply, message)
         raise PlanOutdated(
@@ -129,7 +129,7 @@ async def find_secret_change(automation: Automation, plan_id: str) -> SecretChan
         return change
     reason = f": {change.rejection}" if change.rejection else ""
     outcome = {
-        Status.PARKED: "has expired",
+        Status.PENDING_APPROVAL: "has expired",
         Status.EXPIRED: "has expired",
         Status.SUPERSEDED: "was superseded by a later one",
         Status.REJECTED: f"was rejected by {change.decided_by or 'someone'}{reason}",

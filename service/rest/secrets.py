@@ -59,7 +59,9 @@ def endpoints(
         owner, key = _owner_from_path(request), request.path_params["key"]
         value = await service.read(request, limit_bytes=secret_values.MAX_VALUE_BYTES)
         change = await store(request, {key: value}, restart=False)
-        if change.status is Status.PARKED:  # Clients of this route take any success for a stored value.
+        if (
+            change.status is Status.PENDING_APPROVAL
+        ):  # Clients of this route take any success for a stored value.
             raise ApprovalPending(
                 f"{key} is not stored: it is pending approval (gates: {', '.join(change.gates)}); "
                 f"have another user approve {change.id}, and then restart the functions that use the value",

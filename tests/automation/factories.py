@@ -39,7 +39,7 @@ def approving(event, plan):
 
 def name(handler, id="n1", time=None):
     """Return an update that sets the handler and has no code."""
-    event = deploy(id, time, has_source=False, handler=handler, said=frozenset())
+    event = deploy(id, time, has_source=False, handler=handler, specified_fields=frozenset())
     return with_meta(event, type="io.knative.lambda.command.service.update")
 
 

@@ -115,7 +115,7 @@ def test_failed_update_leaves_address_closed(protected):
     with pytest.raises(DeployFailed):
         protected.configure(PRIVATE)
     protected.cluster.refusals.clear()
-    protected.configure(Configuration(max_scale=3), said=frozenset({"max_scale"}))
+    protected.configure(Configuration(max_scale=3), specified_fields=frozenset({"max_scale"}))
     protected.settle()
     assert not protected.is_open
 

@@ -136,8 +136,8 @@ def send_events(site):
 
 
 def reject_change(site):
-    parked = site.specify(image=OTHER_IMAGE)
-    assert site.parts.planner.reject(site.function, parked.fields["plan_id"], ApprovalOutcome())
+    pending_approval = site.specify(image=OTHER_IMAGE)
+    assert site.parts.planner.reject(site.function, pending_approval.fields["plan_id"], ApprovalOutcome())
 
 
 @cases(
@@ -293,14 +293,14 @@ def test_renewal_emits_no_events(running):
 @cases(while_instances_start=False, afterwards=True)
 def test_pending_approval_stays_valid(is_settled, running):
     running.reconfigure(gates=GATES)
-    parked = running.do(event := running.function_deploy(image=OTHER_IMAGE, canary=(10,)))
+    pending_approval = running.do(event := running.function_deploy(image=OTHER_IMAGE, canary=(10,)))
     running.reconfigure(tenants=SANDBOX)
     running.reconciler.run_once()
     if is_settled:
         running.settle()
 
-    assert not running.recorded.parked.outdated
-    assert running.do(approving(event, parked)).status == "service_created"
+    assert not running.recorded.pending_approval.outdated
+    assert running.do(approving(event, pending_approval)).status == "service_created"
 
 
 # Many functions

@@ -2,7 +2,7 @@
 
 from automation.functions.conditions import Reason
 from automation.functions.error_texts import NOT_RUN_PREFIX
-from automation.functions.inputs import TrialEnded
+from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.status import status_of
 
@@ -18,8 +18,8 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     world.clock.forward(seconds=6)
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 
-    ended = TrialEnded(id=world.recorded.trial.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
+    ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
     world.automation.process_observation(world.function, ended)
     assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --try"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"
-    assert world.recorded.trial.is_running
+    assert world.recorded.replay_test.is_running

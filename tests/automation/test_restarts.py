@@ -45,7 +45,7 @@ def test_restart_creates_revision_with_all_traffic(running):
 
 def test_forced_deployment_creates_revision(running):
     before = template(running)
-    running.specify(image=IMAGE, said=frozenset(), force=True)
+    running.specify(image=IMAGE, specified_fields=frozenset(), force=True)
     assert template(running) != before
 
 

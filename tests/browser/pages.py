@@ -50,7 +50,7 @@ async def signed_in(browser, server, path="/console", clock=False, **context):
     await page.goto(server.address + path)
     await page.get_by_label("Token").fill(TOKEN)
     await page.keyboard.press("Enter")
-    page.on("console", lambda said: errors.append(said.text) if said.type == "error" else None)
+    page.on("console", lambda reported: errors.append(reported.text) if reported.type == "error" else None)
     page.on("pageerror", lambda error: errors.append(str(error)))
     await page.wait_for_selector("live-view")
     await page.wait_for_load_state()  # Elements appear before the scripts run.

@@ -52,17 +52,17 @@ PROXIES = {
 CALLS = re.compile("/console/(call|static)")
 
 
-@pytest.mark.parametrize("said", PROXIES.values(), ids=PROXIES)
-async def test_reports_expired_proxy_session(browser, server, world, said):
+@pytest.mark.parametrize("reported", PROXIES.values(), ids=PROXIES)
+async def test_reports_expired_proxy_session(browser, server, world, reported):
     page, _ = await signed_in(browser, server, clock=True)
-    await page.route("**/console", lambda route: route.fulfill(**said))
+    await page.route("**/console", lambda route: route.fulfill(**reported))
     await page.clock.fast_forward(5000)
     await page.get_by_text("Your session has expired").wait_for()
     assert await page.locator("#seen").get_by_role("link", name="Sign in").count() == 1
     await page.unroute("**/console")
 
     await page.goto(f"{server.address}/console/call?function=acme/hello")
-    await page.route(CALLS, lambda route: route.fulfill(**said))
+    await page.route(CALLS, lambda route: route.fulfill(**reported))
     await page.locator("button.go").click()
     await page.get_by_role("alert").get_by_text("the form was not submitted").wait_for()
     assert world.functions.called == []

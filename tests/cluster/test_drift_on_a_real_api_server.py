@@ -93,7 +93,7 @@ async def test_detects_and_repairs_drift_by_kind(
     again = Configuration(env=(("MODE", "wild"),), min_scale=1)
     specified = frozenset({"env", "secrets"})
     event = FunctionDeploy(
-        meta=meta("d3"), function=FUNCTION, has_source=False, configuration=again, said=specified
+        meta=meta("d3"), function=FUNCTION, has_source=False, configuration=again, specified_fields=specified
     )
     assert (await automation.handle(event)).status == "updated", "what follows is not disturbed"
     assert await detect_drift(automation) is None

@@ -220,7 +220,7 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
         function=FUNCTION,
         has_source=False,
         configuration=Configuration(schedules=(schedule,)),
-        said=frozenset({"schedules"}),
+        specified_fields=frozenset({"schedules"}),
     )
     assert (await send(scheduled)).status == "updated"
     (source,) = cluster.of_function("pingsources")
@@ -233,7 +233,11 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
         wanted, specified = Configuration(public=public), frozenset({"public"})
         await send(
             FunctionDeploy(
-                meta=meta(number), function=FUNCTION, has_source=False, configuration=wanted, said=specified
+                meta=meta(number),
+                function=FUNCTION,
+                has_source=False,
+                configuration=wanted,
+                specified_fields=specified,
             )
         )
 
@@ -245,7 +249,7 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
     assert (cluster.of_function("domainmappings"), cluster.image()) == ([], built)
 
     other = "registry.test/other@sha256:" + "b" * 64
-    changed = FunctionDeploy(meta=meta(5), function=FUNCTION, image=other, said=frozenset())
+    changed = FunctionDeploy(meta=meta(5), function=FUNCTION, image=other, specified_fields=frozenset())
     assert (await send(changed)).status == "service_created"
     assert cluster.image() == other
     back = FunctionRollback(meta=meta(6), function=FUNCTION, revision="1")

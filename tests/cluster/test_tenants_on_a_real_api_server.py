@@ -10,7 +10,7 @@ from automation.adapters.kubernetes.secret_storage import KubernetesSecretStorag
 from automation.events.model import FunctionId
 from automation.functions.program import build_args, function_args
 from automation.functions.state import FunctionState
-from components.manifests import function, job_run, kaniko, trial
+from components.manifests import function, job_run, kaniko, replay_test
 from components.manifests.placement import KNATIVE_FLAGS
 from components.settings.tenant_placement import Workload
 from components.settings.tenants import TenantSettings
@@ -43,7 +43,7 @@ def test_placed_objects_are_valid(server, guarded):
     for manifest in (
         function.knative_service(args),
         kaniko.job(build_args(state, factories.build(), config)),
-        trial.job(trial.TrialArgs(old=args, new=args, **shared)),
+        replay_test.job(replay_test.ReplayTestArgs(old=args, new=args, **shared)),
         job_run.job(job_run.RunArgs(run_id="r", function=args, event="{}", asked_at="", **limits, **shared)),
     ):
         pod = server.would_create(manifest)["spec"]["template"]["spec"]

@@ -51,7 +51,7 @@ def test_commands_and_build_results_share_no_queue_with_invocations():
     assert sorted(commands + invocations) == sorted((*EVENT_TYPES, *RESPONSES))
     is_command = (".command.", ".build.", ".service.delete")
     assert {*commands} == {name for name in EVENT_TYPES if any(part in name for part in is_command)}
-    assert [*filters] == [naming.FOREIGN_EVENTS_TRIGGER, "knative-lambda-refused-events"]
+    assert [*filters] == [naming.CUSTOM_EVENTS_TRIGGER, "knative-lambda-refused-events"]
 
 
 def test_shared_triggers_keep_their_filters_when_other_keys_change():

@@ -65,8 +65,8 @@ def run_scenario(terminal, addresses, folder):
             with urlopen(Request(address, headers={"Authorization": f"Bearer {token}"})) as response:
                 assert bool(re.search(b"price|instead", response.read())) == sees_data, page
 
-    trial = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
-    assert kn("promote", "tried", "--trial", trial)[0] == Exit.DONE
+    replay_test = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
+    assert kn("promote", "tried", "--trial", replay_test)[0] == Exit.DONE
     assert json.loads(kn("get", "tried", "-o", "json")[1])["revision"] == 2
 
 

@@ -55,7 +55,7 @@ def service(server):
     """A client of the server. `said` has its messages."""
     messages = []
     service = client.Service(Settings(server=server.url, token="secret"), messages.append)
-    service.said = messages
+    service.reported = messages
     return service
 
 

@@ -50,8 +50,8 @@ REQUEST_KINDS = {
     ((413, HTML, b"<h1>nginx</h1>"), Exit.USAGE_ERROR, "too large"),
     (json_response(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
 )
-def test_explains_error_responses_without_retry(found, status, said, cli, server):
-    assert (cli("ls", found), len(server.seen)) == ((status, "", containing(said)), 1)
+def test_explains_error_responses_without_retry(found, status, reported, cli, server):
+    assert (cli("ls", found), len(server.seen)) == ((status, "", containing(reported)), 1)
 
 
 REMOTE_COMMANDS = (
@@ -156,7 +156,7 @@ def test_retries_request_and_reports_reason(first, why, ends, last, server, serv
     clock.events[0] = lambda: clock.sleep(responses.RETRY_NOTICE_SECONDS + 1)
     server.answers = [first, first, last]
     assert ends(service)
-    assert service.said == [f"{why.format(server.url)}; retrying for 60 s"]
+    assert service.reported == [f"{why.format(server.url)}; retrying for 60 s"]
     assert server.seen == [server.seen[0]] * 3
     assert server.seen[0].headers["Authorization"] == "Bearer secret"
 
@@ -195,7 +195,7 @@ def test_retries_after_an_attempt_that_took_a_minute(server, service, clock):
 
     server.handler = time_out_once
     assert service.request("GET", "/whoami").status == 200
-    assert service.said == [f"{server.url} is not responding; retrying for 60 s"]
+    assert service.reported == [f"{server.url} is not responding; retrying for 60 s"]
 
 
 @pytest.fixture

@@ -131,11 +131,11 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
     ("invoke a/f Ada --text --bytes", "either --text or --bytes"),
     ("init f --template steps --language go", "template workflow is not available in go"),
 )
-def test_usage_error_sends_no_request(line, said, cli, server, monkeypatch):
+def test_usage_error_sends_no_request(line, reported, cli, server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
     write_files(".", NO_JSON)
     result = cli(line, piped=b"\n")
-    assert (result, server.seen) == ((Exit.USAGE_ERROR, "", containing(said)), [])
+    assert (result, server.seen) == ((Exit.USAGE_ERROR, "", containing(reported)), [])
     assert "hunter2" not in result.err, "a secret value is not repeated"
 
 

@@ -154,7 +154,7 @@ PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "plan
 PLAN_OUTPUT = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
 UPGRADE = json_response(**PLAN, upgrade_only=True)
 NO_CHANGES = json_response(**PLAN | {"summary": [], "changes": []})
-PARKED = json_response(**PLAN | {"status": "parked", "gates": ["cost"]})
+PENDING_APPROVAL = json_response(**PLAN | {"status": "parked", "gates": ["cost"]})
 FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
 FUNCTION_ERROR = json_response(
     429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL
@@ -194,7 +194,13 @@ def missing(name):
     ),
     ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_OUTPUT, "come from the platform"),
     ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", "target:"),
-    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_OUTPUT, "different user: kn-lambda approve plan-1\n"),
+    (
+        "deploy --image f:1",
+        [PENDING_APPROVAL],
+        Exit.WAITS,
+        PLAN_OUTPUT,
+        "different user: kn-lambda approve plan-1\n",
+    ),
     ("delete a b --yes", [*[json_response(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
     (
         "send a.b {}",
@@ -222,8 +228,8 @@ def missing(name):
     ("why hello", [json_response(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
     ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "disabled…CONSOLE"),
 )
-def test_output_and_exit_status_match_result(line, answers, status, printed, said, cli, server):
-    assert cli(line, *answers) == (status, Like(printed), containing(said))
+def test_output_and_exit_status_match_result(line, answers, status, printed, reported, cli, server):
+    assert cli(line, *answers) == (status, Like(printed), containing(reported))
     assert all(
         request.json().get("dryrun", False) == line.startswith("plan") for request in server.asked("POST")
     )
@@ -238,12 +244,12 @@ QUESTION = "delete shop/a (2 runs will be stopped, 1 run will be left to finish)
     *(("", typed, Exit.DONE, f"{QUESTION}? [y/N]") for typed in ("y", "YES")),
     *(("", typed, Exit.USAGE_ERROR, "nothing was changed") for typed in ("", "no")),
 )
-def test_delete_prompt_names_active_runs(flag, typed, status, said, cli, server):
+def test_delete_prompt_names_active_runs(flag, typed, status, reported, cli, server):
     runs = [{"kind": kind, "state": "running"} for kind in ("durable", "job", "durable")]
     server.handler = lambda request: DONE
     assert cli(f"delete a {flag}", json_response(), json_response(runs=runs), typed=typed)[::2] == (
         status,
-        containing(said),
+        containing(reported),
     )
     assert len(server.asked("POST")) == (status == Exit.DONE)
 
@@ -313,12 +319,12 @@ BROKER_OK, NONE_ORPHANED, ORPHANED = (
     ),
     an_older_service=(json_response(404), json_response(404), Exit.DONE, "ok    events"),
 )
-def test_doctor_reports_control_plane_findings(broker, unknown, status, said, cli, server, monkeypatch):
+def test_doctor_reports_control_plane_findings(broker, unknown, status, reported, cli, server, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
     health = json_response(ready=True, version="", dependencies={})
     caller = json_response(name="ann", rights=["read", "deploy"], namespace="ns")
     server.handler = lambda request: json_response(functions=[], conditions=[], **{"continue": None})
-    assert cli("doctor", health, caller, broker, unknown)[:2] == (status, containing(said))
+    assert cli("doctor", health, caller, broker, unknown)[:2] == (status, containing(reported))
 
 
 def test_doctor_blames_the_token_if_the_api_port_rejects_it(cli, server, monkeypatch):
@@ -348,14 +354,14 @@ WIDENING = "this rollback widens access: the public address no longer requires a
     ("", "n", Exit.USAGE_ERROR, f"{WIDENING}\nroll back shop/a? [y/N]…nothing was changed"),
     ("--yes", "n", Exit.DONE, WIDENING),
 )
-def test_rollback_warns_before_widening_access(flags, typed, status, said, cli, server):
+def test_rollback_warns_before_widening_access(flags, typed, status, reported, cli, server):
     function = json_response(revisions=[{"configuration": {"public": {}}}])
     plan = json_response(status="planned", widens_access=WIDENING.partition(": ")[2])
     done = (
         [json_response(status="rolled_back", message="done", notes=[WIDENING])] if status == Exit.DONE else []
     )
     result = cli(f"rollback a --no-wait {flags}", function, plan, *done, typed=typed)
-    assert (result[0], result[2], result[2].count(WIDENING)) == (status, containing(said), 1)
+    assert (result[0], result[2], result[2].count(WIDENING)) == (status, containing(reported), 1)
     assert [request.json().get("dryrun", False) for request in server.asked("POST")] == [
         True,
         *([False] * len(done)),

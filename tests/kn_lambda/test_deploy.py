@@ -288,10 +288,10 @@ def ready(policy):
     (ready(CANARY), 0, "it receives 10% of traffic and advances to 50% automatically after 60 s"),
     (ready(replace(CANARY, pause_seconds=0)), 0, "to be promoted (…)\n  next: kn-lambda promote tp1/parser1"),
 )
-def test_reports_progress_once_and_outcome(answers, status, said, deploy, server):
+def test_reports_progress_once_and_outcome(answers, status, reported, deploy, server):
     server.handler = lambda request: NEW
     result = deploy("--image f:1", *answers)
-    assert (result.status, result.err) == (status, containing(said))
+    assert (result.status, result.err) == (status, containing(reported))
     assert not (status and result.out), "a script gets no address of what has failed"
 
 
@@ -370,9 +370,9 @@ def test_sends_all_folders_before_waiting(words, status, done, results, steps, c
     ("own/function.yaml own/Dockerfile", handlers("own/tools/parser.py"), "own", "…"),
     ("own/Dockerfile", handlers("one/parser.py"), "one", "no function found in below/own"),
 )
-def test_finds_functions_in_subfolders(empty, files, sent, said, steps, cli):
+def test_finds_functions_in_subfolders(empty, files, sent, reported, steps, cli):
     write_files("below", empty, files)
-    assert (cli("deploy below --changed --no-wait").err, steps) == (containing(said), [f"sent:{sent}"])
+    assert (cli("deploy below --changed --no-wait").err, steps) == (containing(reported), [f"sent:{sent}"])
 
 
 def test_retries_later_folder_on_refused_connection(steps, cli, monkeypatch):

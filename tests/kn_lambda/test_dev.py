@@ -112,9 +112,9 @@ def test_shows_go_compile_errors(dev):
     ),
     (handlers("parser.py"), True, "port … is not available"),
 )
-def test_rejects_durable_function_or_used_port(files, is_taken, said, cli, server):
+def test_rejects_durable_function_or_used_port(files, is_taken, reported, cli, server):
     port = server.server_port if is_taken else 0
-    assert cli(f"dev {write_files('.', files)} --port {port}") == (Exit.USAGE_ERROR, "", containing(said))
+    assert cli(f"dev {write_files('.', files)} --port {port}") == (Exit.USAGE_ERROR, "", containing(reported))
 
 
 AS_A_SHELL = """

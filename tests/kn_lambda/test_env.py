@@ -183,7 +183,7 @@ NO_EVENTS = "the Broker is not accepting events: 500"
     ("broker", "", "", 0, NO_EVENTS, [], ["quick"]),
 )
 def test_restores_environment_before_functions(
-    gone, file, flag, status, said, ran, asked, lost, cli, monkeypatch
+    gone, file, flag, status, reported, ran, asked, lost, cli, monkeypatch
 ):
     lost.needs, lost.is_away = {"a": [], "quick": ["heal"]}, gone == "service"
     lost.broker = ["500"] * 2 if gone == "broker" else []
@@ -193,7 +193,7 @@ def test_restores_environment_before_functions(
     result = cli(f"env restore {flag}")
     assert (result.status, result.out + result.err, lost.ran, lost.asked) == (
         status,
-        containing(said),
+        containing(reported),
         ran,
         asked,
     )

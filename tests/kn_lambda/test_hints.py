@@ -102,10 +102,10 @@ NO_SUBSCRIBER = json_response(status="acknowledged", message="nothing to do")
     (".", "secret set f A=b --kube-context c", None, "kn-lambda secret set f A --kube-context c"),
     (".", "deploy 'my code'", json_response(404), "see: kn-lambda deploy 'my code/one'"),
 )
-def test_hint_fills_in_known_values(place, line, found, said, cli, monkeypatch):
+def test_hint_fills_in_known_values(place, line, found, reported, cli, monkeypatch):
     write_files("my code", handlers("one/parser.py"))
     monkeypatch.chdir(write_files(".", handlers("parser1/parser.py")) / place)
-    assert cli(line, *filter(None, [found])).err == containing(f"{said}\n")
+    assert cli(line, *filter(None, [found])).err == containing(f"{reported}\n")
 
 
 @cases(

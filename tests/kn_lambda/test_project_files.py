@@ -142,11 +142,11 @@ PACKAGES = PARSER | {"node_modules/x.js": ""}
     (PACKAGES, {"gone": "nowhere"}, "gone is a broken symbolic link"),
     (PACKAGES, {"package.json": "nowhere"}, "package.json is a broken symbolic link"),
 )
-def test_undeployable_folder_reports_reason(files, links, said, here):
+def test_undeployable_folder_reports_reason(files, links, reported, here):
     write_files(here, files)
     for name, target in links.items():
         (here / name).symlink_to(target)
-    with raises_command_error(said):
+    with raises_command_error(reported):
         list_files(here)
 
 
@@ -257,14 +257,14 @@ BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies
     ("src/index.ts", '{"main": "dist/index.js"}', False),
     ("src/index.ts", BUILT.replace("dist/index.js", "src/index.ts"), False),
 )
-def test_warns_of_stale_build_output(changed, package, is_told, here):
+def test_warns_of_stale_build_output(changed, package, is_reported, here):
     files = tree("dist/index.js dist/prices.js src/index.ts src/index.test.ts", {"package.json": package})
     write_files(here, files)
     for name in files:
         os.utime(name, (2000, 2000) if name == changed else (1000, 1000))
     assert (
         "dist/ is older than src/index.ts: run `npm run build`" in collect_contents(here).notices
-    ) is is_told
+    ) is is_reported
     assert "older" not in collect_contents(write_files(here, {".funcignore": "dist/\n"})).notices
 
 

@@ -33,7 +33,7 @@ SECRETS = "/api/v1/namespaces/ns/secrets"
 USES_KEY = Configuration(secrets=(SecretVariable(name="TOKEN", secret=SECRET, key="KEY"),))
 RUNNING = run(factories.absent(), "v1", 0)
 RESTARTED = json_response(status="service_created", message="revision 1 is rolled out", revision=1)
-PARKED = json_response(
+PENDING_APPROVAL = json_response(
     status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[]
 )
 OLD_SERVICE = json_response(
@@ -122,7 +122,7 @@ def test_restart_sends_no_source_and_waits(platform, cli, server):
     ("hello", RESTARTED, rollout(failure="it crashes"), Exit.FAILED, "it crashes"),
     ("hello --timeout 5s", RESTARTED, rollout(), Exit.LATE, "not ready yet"),
     ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, "target: tenant shop"),
-    ("hello", PARKED, {}, Exit.WAITS, "kn-lambda approve plan-1"),
+    ("hello", PENDING_APPROVAL, {}, Exit.WAITS, "kn-lambda approve plan-1"),
     ("hello", OLD_SERVICE, {}, Exit.UNREACHABLE, "too old to restart functions…--env restarted_at="),
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
     ("hello --timeout soon", None, {}, Exit.USAGE_ERROR, "invalid duration"),
@@ -155,7 +155,12 @@ def test_unreferenced_key_restarts_nothing(platform, cli):
 @cases(
     (FORBIDDEN, {}, "failed", "error: …which stays stored: …lacks the permission"),
     (OLD_SERVICE, {}, "failed", "error: …too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
-    (PARKED, {}, "pending_approval", "warning: …requires approval (production)…kn-lambda approve plan-1"),
+    (
+        PENDING_APPROVAL,
+        {},
+        "pending_approval",
+        "warning: …requires approval (production)…kn-lambda approve plan-1",
+    ),
     (RESTARTED, rollout(failure="it crashes"), "failed", "error: …it crashes…kn-lambda describe shop/hello"),
     (RESTARTED, rollout(), "not_ready", "warning: …not ready yet…kn-lambda describe shop/hello --watch"),
 )

@@ -110,11 +110,11 @@ OUTCOMES = """11111111  invocation at 00:00:01: succeeded
     ("prices", "y", Exit.FAILED, "retry 3 failed invocations of shop/prices? [y/N]", "125"),
 )
 def test_retry_all_confirms_and_starts_with_oldest(
-    words, typed, status, said, sent, repeated, cli, monkeypatch
+    words, typed, status, reported, sent, repeated, cli, monkeypatch
 ):
     monkeypatch.chdir(write_files("other" if "prices" in words else "prices", handlers("parser.py")))
     result = cli(f"runs retry --all {words}", typed=typed)
-    assert (result.status, result.out + result.err, repeated()) == (status, containing(said), sent)
+    assert (result.status, result.out + result.err, repeated()) == (status, containing(reported), sent)
 
 
 STORED_AT = AT.format(0)
@@ -137,7 +137,7 @@ QUESTION = "replay 2 dead letters with cause timeout in all tenants and stagesâ€
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
     *(("replay --cause timeout", no, Exit.USAGE_ERROR, QUESTION, "", {}) for no in ("", "n")),
 )
-def test_dlq_purge_and_replay_require_confirmation(words, typed, status, said, path, fields, cli, server):
+def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reported, path, fields, cli, server):
     listed = json_response(
         letters=[DEAD_LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2
     )
@@ -145,7 +145,7 @@ def test_dlq_purge_and_replay_require_confirmation(words, typed, status, said, p
     server.handler = lambda request: (
         done if request.body else listed if "?" in request.target else json_response(404)
     )
-    assert cli(f"dead {words}", typed=typed)[::2] == (status, containing(said))
+    assert cli(f"dead {words}", typed=typed)[::2] == (status, containing(reported))
     sent = [
         (posted.target, {name: posted.json()[name] for name in fields}) for posted in server.asked("POST")
     ]

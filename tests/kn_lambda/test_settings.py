@@ -165,12 +165,12 @@ def test_ignores_invalid_addresses_file(text, home):
     ("context set local --server URL --third-party acme", "choose another name"),
     ("context set local", "choose another name"),
 )
-def test_sends_nothing_to_untrusted_platform(line, said, home, cli, server, monkeypatch):
+def test_sends_nothing_to_untrusted_platform(line, reported, home, cli, server, monkeypatch):
     write_platform_files(home / RUN, server.url, server.url)
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "anns-token-0123456789")
     status, _, err = cli(line.replace("URL", server.url), piped=b"s3cr3t")
-    assert (status, server.seen) == (Exit.USAGE_ERROR if said else Exit.DONE, [])
-    assert said in err if said else "no request was sent" not in err
+    assert (status, server.seen) == (Exit.USAGE_ERROR if reported else Exit.DONE, [])
+    assert reported in err if reported else "no request was sent" not in err
 
 
 @cases((None, True), (0o700, True), (0o777, False), ("link", False))

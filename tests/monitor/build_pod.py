@@ -17,13 +17,16 @@ POD_PATH = "/api/v1/namespaces/knative-lambda-local/pods/kaniko-build-acme-p1-x"
 RUNNING = {"startedAt": "2026-01-02T03:04:05Z"}
 
 
-def pod(*, age=10, deleted=False, status=None, beside=(), **state):
+def pod(*, age=10, deleted=False, status=None, other_containers=(), **state):
     """Return a build pod of the given age, whose `kaniko` container is in this state."""
     now = datetime.now(UTC)
     metadata = {"uid": "uid-1", "creationTimestamp": (now - timedelta(seconds=age)).isoformat()}
     metadata |= {"deletionTimestamp": now.isoformat()} if deleted else {}
     containers = [{"name": "monitor", "state": {"running": RUNNING}}, {"name": "kaniko", "state": state}]
-    return {"metadata": metadata, "status": {"containerStatuses": [*containers, *beside], **(status or {})}}
+    return {
+        "metadata": metadata,
+        "status": {"containerStatuses": [*containers, *other_containers], **(status or {})},
+    }
 
 
 def terminated_state(code, *, reason="Error", message=""):

@@ -31,7 +31,7 @@ BUILT, FAILED = (
 PUSHED = json.dumps({"name": IMAGE, "digest": DIGEST})
 SOON, UNPULLED = "0.000001", pod(waiting={"reason": "ErrImagePull"})
 KILLED_SCANNER = pod(
-    beside=[{"name": "scanner", "state": {"terminated": terminated_state(137, reason="OOM")}}]
+    other_containers=[{"name": "scanner", "state": {"terminated": terminated_state(137, reason="OOM")}}]
 )
 
 

@@ -43,7 +43,7 @@ class Failure:
     """A kind of failure, and how it must be reported."""
 
     reason: str
-    said: str
+    reported: str
     """In the message."""
     files: Mapping[str, str] = field(default_factory=lambda: CODE)
     waiting: Mapping[str, Any] = field(default_factory=dict)
@@ -224,7 +224,7 @@ def test_failed_build_reports_its_reason(
     failure, (started, reported) = FAILURES[name], failed_builds[name].result()
 
     assert (reported.status, reported.data["reason"]) == (200, failure.reason), reported.data
-    assert failure.said in reported.data["message"]
+    assert failure.reported in reported.data["message"]
     build = environment.read(f"/builds/{started['build_id']}")
     assert (build["status"], build["reason"]) == ("failed", failure.reason)
     assert build["exit_code"] == reported.data["exit_code"]

@@ -430,12 +430,12 @@ def _ids() -> Iterator[ParityCase]:
         yield _named(name, text), structured(json.dumps(values)[1:-1]), attribute(name, repeated)
     parent, both = f"traceparent: 00-{TRACE}-01", "x-correlation-id: c-1\r\nce-correlationid: c-2"
     pieces = f"{parent}\r\ntracestate: a=1\r\ntracestate: b=2"
-    unfit = structured(r'"id": "a\r\nSet-Cookie: x"')
+    needs_full_build = structured(r'"id": "a\r\nSet-Cookie: x"')
     yield "a state in pieces", _with_header(pieces), attribute("tracestate", "a=1,%20b=2")
     yield "two parents", _with_header(f"{parent}\r\n{parent}"), attribute("traceparent", None)
     yield "two correlation ids", _with_header(both), attribute("correlationid", "c-1")
-    yield "an id unfit for a header", unfit, attribute("causationid", "a%0D%0ASet-Cookie:%20x")
-    yield "is no correlation id", unfit, attribute("correlationid", "NEW")
+    yield "an id unfit for a header", needs_full_build, attribute("causationid", "a%0D%0ASet-Cookie:%20x")
+    yield "is no correlation id", needs_full_build, attribute("correlationid", "NEW")
 
 
 def _results() -> Iterator[ParityCase]:

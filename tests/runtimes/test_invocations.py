@@ -396,10 +396,10 @@ def test_default_decimal_context_applies(run):
         ("'x', { circle, order: 17 }", {"circle": "<ref *1> { self: [Circular *1] }", "order": 17}),
     ],
 )
-def test_logger_serializes_any_arguments(logged, said, expected):
-    record = logged(f"context.logger.info({said})", logger="function")
+def test_logger_serializes_any_arguments(logged, reported, expected):
+    record = logged(f"context.logger.info({reported})", logger="function")
     assert expected.items() <= record.items()
-    assert "lost" not in said or record["stack"].count("parser.js") > 1
+    assert "lost" not in reported or record["stack"].count("parser.js") > 1
 
 
 @only("python")

@@ -7,7 +7,7 @@ from automation.calls.messages import FunctionResponse
 from automation.durable.operations import RequestRejected
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.waiting import eventually_async
 
 REFUNDS = FunctionId("shop", "refunds")
@@ -84,7 +84,7 @@ async def deploy_refunds(world):
 
 async def begin(client, id="order-7", order=7):
     data = {"payload": {"order": order}}
-    call = structured(f"{NEWER}invoke.async", data, id=id, source="shop", subject=str(REFUNDS))
+    call = structured(f"{TYPE_PREFIX}invoke.async", data, id=id, source="shop", subject=str(REFUNDS))
     return (await client.post_event(call, "/events")).json()["run_id"]
 
 

@@ -13,7 +13,7 @@ from automation.calls.messages import FunctionResponse
 from automation.calls.statistics import DailyCounts, History, HourlyCounts
 from automation.calls.subscribers import Subscription
 from automation.events.model import Commit, FunctionId, Sender
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.functions.inputs import RolloutObserved
 from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
@@ -107,7 +107,7 @@ class ShopHarness(RestHarness):
             message=message,
             **{"stack": STACK, "lines": (printed,), **fields},
         )
-        call = {"specversion": "1.0", "id": cause.id, "source": "shop", "type": f"{NEWER}invoke.sync"}
+        call = {"specversion": "1.0", "id": cause.id, "source": "shop", "type": f"{TYPE_PREFIX}invoke.sync"}
         data = {"payload": {"order": order, "country": "CH", "items": [{"price": 12.5, "count": 2}]}}
         call |= {"subject": str(function), "datacontenttype": "application/json", "data": data}
         if kept:
@@ -150,7 +150,7 @@ async def shop(folder, others, **changes):
 
 
 def set_function_response(world, status, **fields):
-    headers = {"ce-type": f"{NEWER}response.{'error' if 'error' in fields else 'success'}"}
+    headers = {"ce-type": f"{TYPE_PREFIX}response.{'error' if 'error' in fields else 'success'}"}
     body = json.dumps({"functionName": "prices", **fields}).encode()
     world.functions.answer = FunctionResponse(status=status, headers=headers, body=body)
 

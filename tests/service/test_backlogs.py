@@ -14,7 +14,7 @@ from components.event_paths import ACCEPTED_HEADER
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
-from tests.service.messages import NEWER, binary, structured
+from tests.service.messages import TYPE_PREFIX, binary, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.tinyserver import Response
 
@@ -22,7 +22,9 @@ PATH, NAME = "/functions/tp1/p1", "lambda-tp1-p1"
 OWN_QUEUE, TRIGGER_QUEUE = f"lambda-events-dev-backlog-of-{NAME}", f"knative-lambda-dev.{NAME}.1f"
 AMQP = {"environment": "dev", "triggers": False}
 TOPOLOGY = SimpleNamespace(list_trigger_queues=lambda name: [TRIGGER_QUEUE], close=lambda: None)
-INVOKE = structured(f"{NEWER}invoke.async", {"payload": 1}, subject="tp1/p1", source="network.notifi.tp1")
+INVOKE = structured(
+    f"{TYPE_PREFIX}invoke.async", {"payload": 1}, subject="tp1/p1", source="network.notifi.tp1"
+)
 ORDER = structured("order.paid", {}, source="shop", thirdpartyid="tp1")
 
 

@@ -7,7 +7,7 @@ from service.rate_limits import Rate
 from tests.automation.conftest import World
 from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app
-from tests.service.messages import NEWER, batch, event
+from tests.service.messages import TYPE_PREFIX, batch, event
 from tests.waiting import eventually_async
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
@@ -28,7 +28,7 @@ class Replica(World):
 
 
 def command(id, name, spec):
-    return event(f"{NEWER}command.{name}", {"metadata": FUNCTION, "spec": spec}, id=id)
+    return event(f"{TYPE_PREFIX}command.{name}", {"metadata": FUNCTION, "spec": spec}, id=id)
 
 
 async def send(client, events):
@@ -76,7 +76,7 @@ async def test_rate_limited_event_blocks_later_function_events(order, statuses, 
     await send(client, [first])
 
     response = await client.post_event(
-        batch(*[second, event(f"{NEWER}command.service.delete", FUNCTION)][::order])
+        batch(*[second, event(f"{TYPE_PREFIX}command.service.delete", FUNCTION)][::order])
     )
 
     assert [result["http_status"] for result in response.json()["results"]] == statuses

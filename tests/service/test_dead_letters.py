@@ -18,7 +18,7 @@ from service.variables import SettingsError
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.dead_letter_helpers import running_dead_letter_service
-from tests.service.messages import BATCH, DELETE, NEWER, PLAN, STRUCTURED, binary
+from tests.service.messages import BATCH, DELETE, PLAN, STRUCTURED, TYPE_PREFIX, binary
 from tests.service.rest_harness import BEARER, bearer
 from tests.service.server_process import RABBITMQ
 
@@ -83,13 +83,13 @@ async def test_rejects_bad_requests_and_reports_readiness(client, program):
 async def test_replay_requires_permission_of_event(client, program):
     statuses = {"operate": [403, 200, 404], "deploy": [403, 403, 200], "approve": [403, 403, 403]}
     for type, more, permission in [
-        (f"{NEWER}invoke.async", {}, "operate"),
-        (f"{NEWER}lifecycle.function.ready", {}, "operate"),
+        (f"{TYPE_PREFIX}invoke.async", {}, "operate"),
+        (f"{TYPE_PREFIX}lifecycle.function.ready", {}, "operate"),
         ("order.paid", {}, "operate"),
-        (f"{NEWER}command.build.retry", {"data": {"reason": "again"}}, "operate"),
-        (f"{NEWER}command.build.retry", {"data": {"s3_prefix": "draft/"}}, "deploy"),
+        (f"{TYPE_PREFIX}command.build.retry", {"data": {"reason": "again"}}, "operate"),
+        (f"{TYPE_PREFIX}command.build.retry", {"data": {"s3_prefix": "draft/"}}, "deploy"),
         (DELETE, {"data": {}}, "deploy"),
-        (f"{NEWER}command.function.deploy", {"data": {"spec": "unreadable"}}, "deploy"),
+        (f"{TYPE_PREFIX}command.function.deploy", {"data": {"spec": "unreadable"}}, "deploy"),
         ("order.paid", {"datacontenttype": BATCH}, "deploy"),
         ("order.paid", {"datacontenttype": STRUCTURED}, "deploy"),
         (DELETE, {"data": {}, "planid": PLAN}, "approve"),

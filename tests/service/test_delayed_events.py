@@ -14,7 +14,7 @@ from automation.outbox.outbox import EventRejected
 from components.settings.tenants import TenantSettings
 from service.app import create_app
 from tests.service.clients import Client, settings_of_app
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
 
 pytestmark = pytest.mark.virtual_clock
@@ -34,7 +34,10 @@ async def respond(world, tenant, count, status=202):
     """Deliver a response with events, as the Broker does."""
     events = [{"specversion": "1.0", "type": "item.found", "data": number} for number in range(count)]
     message = structured(
-        f"{NEWER}response.success", {"result": {"body": events}}, thirdpartyid=tenant, holdsevents="true"
+        f"{TYPE_PREFIX}response.success",
+        {"result": {"body": events}},
+        thirdpartyid=tenant,
+        holdsevents="true",
     )
     assert (await Client(world.app).post_event(message, "/foreign-events")).status_code == status
 

@@ -101,10 +101,10 @@ async def test_checks_local_code_before_deploy(shop, runs, tmp_path):
     ("runs", "registry.test/f:1", ""),
     ("code", "", ""),
 )
-def test_plan_with_waiting_runs_suggests_check(about, image, said, capsys):
+def test_plan_with_waiting_runs_suggests_check(about, image, reported, capsys):
     arguments = SimpleNamespace(image=image, folder="my f")
     suggest_check({"summary": [{"about": about}]}, arguments, "acme/f", Output())
-    assert capsys.readouterr().err.partition("which waiting runs ")[2] == said
+    assert capsys.readouterr().err.partition("which waiting runs ")[2] == reported
 
 
 async def test_deploy_reports_runs_on_earlier_revisions(shop, capsys):

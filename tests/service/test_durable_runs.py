@@ -59,10 +59,10 @@ async def test_approved_deletion_stops_only_existing_runs(make):
     await deploy_refunds(world := make(gates=GATES))
     world.write_tokens("name=ann rights=deploy", TOKEN_LINES["approver"])
     run = await start_waiting_run(ann := client_of(world))
-    parked = (await ann.post_event(deletion(REFUNDS), "/events")).json()
-    assert (parked["status"], (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
+    pending_approval = (await ann.post_event(deletion(REFUNDS), "/events")).json()
+    assert (pending_approval["status"], (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
 
-    await ann.post(f"/plans/{parked['plan_id']}/approve", headers=bearer("approver"))
+    await ann.post(f"/plans/{pending_approval['plan_id']}/approve", headers=bearer("approver"))
     await wait_for_state(ann, run, "cancelled")
 
     world.clock.forward(minutes=1)

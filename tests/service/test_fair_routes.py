@@ -31,7 +31,7 @@ from service.route_policy import (
 )
 from service.routing import Endpoint, build_routes
 from service.throttle import MAX_TENANT_REQUESTS, Throttle
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import TOKEN
 from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for, two_tenants
 from tests.service.test_tenant_routes import REQUESTS, name_of
@@ -90,7 +90,9 @@ async def send(world, policy, token, ids, **changes):
         for kind, values in REQUESTS.get(name_of(policy), {}).items()
     }
     if policy.requirement == EVENT_SENDER:
-        options = structured(f"{NEWER}invoke.async", {}, subject="{third_party_id}/{parser_id}".format(**ids))
+        options = structured(
+            f"{TYPE_PREFIX}invoke.async", {}, subject="{third_party_id}/{parser_id}".format(**ids)
+        )
     elif policy.path.endswith("/invocations"):  # The test's durable runs never finish.
         options = {"headers": {"x-amz-invocation-type": "Event"}}
     return await client_for(world, token).request(policy.method, path, **changes or options)

@@ -18,7 +18,7 @@ from components import naming
 from tests.automation.colliding_ids import LEDGER, PREVIEW, PRODUCTION, SQUATTER
 from tests.service.clients import Client
 from tests.service.console_helpers import deletion
-from tests.service.messages import NEWER, binary, structured
+from tests.service.messages import TYPE_PREFIX, binary, structured
 from tests.service.rest_harness import GATES, client_of
 from tests.tinyserver import Response
 from tests.waiting import eventually_async
@@ -194,9 +194,9 @@ async def test_events_reach_the_renamed_function(make, other_program):
 async def test_invocation_reaches_the_renamed_function(world, durable):
     deploy_both(world)
     if durable:
-        world.specify(configuration=Configuration(durable=durable), said=frozenset({"durable"}))
+        world.specify(configuration=Configuration(durable=durable), specified_fields=frozenset({"durable"}))
         world.ready()
-    event = structured(type=f"{NEWER}invoke.sync", subject=str(PRODUCTION), data={})
+    event = structured(type=f"{TYPE_PREFIX}invoke.sync", subject=str(PRODUCTION), data={})
 
     await client_of(world).post_event(event, "/events")
 
@@ -239,7 +239,7 @@ async def test_plan_of_a_renamed_function_is_listed_and_rejected(make):
 
     assert [plan["plan_id"] for plan in (await client_of(world).json("/plans"))["plans"]] == [plan_id]
     assert (await client_of(world).post(f"/plans/{plan_id}/reject", json={})).status_code == 200
-    assert world.recorded.parked is None
+    assert world.recorded.pending_approval is None
 
 
 async def test_renamed_function_may_not_run_the_images_of_the_other(world):

@@ -22,12 +22,12 @@ from service.request_body import LINGER_SECONDS
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
-from tests.service.messages import CALL, NEWER, TRACE, binary, raw, structured
+from tests.service.messages import CALL, TRACE, TYPE_PREFIX, binary, raw, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.tinyserver import Response
 from tests.waiting import eventually_async
 
-CUSTOM_EVENTS_PATH, RESPONSE_TYPE = "/foreign-events", f"{NEWER}response.success"
+CUSTOM_EVENTS_PATH, RESPONSE_TYPE = "/foreign-events", f"{TYPE_PREFIX}response.success"
 RETURNED_EVENT = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
 INVOICE = {"type": "invoice.made", "data": {"total": 12}, "thirdpartyid": "tp1"}
 RUN = "/2025-12-01/durable-executions/x"
@@ -110,7 +110,9 @@ async def call(world, body, **attributes):
     defaults = {"type": RESPONSE_TYPE, "holdsevents": "true", "thirdpartyid": "tp1", "traceparent": TRACE}
     message = binary(data=body, **defaults | attributes)
     world.functions.answer = FunctionResponse(status=200, headers=message["headers"], body=message["content"])
-    sent = structured(f"{NEWER}invoke.sync", {"payload": {}}, subject="tp1/p1", correlationid="order-17")
+    sent = structured(
+        f"{TYPE_PREFIX}invoke.sync", {"payload": {}}, subject="tp1/p1", correlationid="order-17"
+    )
 
     response = await client_of(world).post_event(sent, "/events")
 

@@ -17,7 +17,17 @@ from kn_common.state_storage.system import REAL
 from service import VERSION, collectors
 from service.collectors import CallbackCollector, EventKey, FailingEvents
 from tests.automation.tables import cases
-from tests.service.messages import BUILT, COMPLETE, DATA, FAILED, NEWER, NOT_BUILT, START, binary, structured
+from tests.service.messages import (
+    BUILT,
+    COMPLETE,
+    DATA,
+    FAILED,
+    NOT_BUILT,
+    START,
+    TYPE_PREFIX,
+    binary,
+    structured,
+)
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 FUNCTION, OTHER_FUNCTION = FunctionId("acme", "mail"), FunctionId("acme", "shop")
@@ -30,7 +40,9 @@ IMAGE = {"type": "image", "image": {"repository": "registry.test/a"}}
 
 def spec_command(command, source=None):
     spec = {"source": source, "runtime": {"language": "python", "version": "3.12"}} if source else {}
-    return binary(f"{NEWER}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/mail")
+    return binary(
+        f"{TYPE_PREFIX}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/mail"
+    )
 
 
 def missing_lines(lines, text):
@@ -103,8 +115,8 @@ COUNTER_CASES = {
         builds_total{{status="failed"}} 0.0
         build_failures_total{{reason="oom"}} 0.0
         duplicate_events_skipped_total{{event_type="{START}"}} 2.0
-        knative_lambda_events_total{{event_type="{NEWER}command.function.deploy",outcome="success"}} 1.0
-        knative_lambda_events_total{{event_type="{NEWER}command.service.update",outcome="success"}} 1.0
+        knative_lambda_events_total{{event_type="{TYPE_PREFIX}command.function.deploy",outcome="success"}} 1.0
+        knative_lambda_events_total{{event_type="{TYPE_PREFIX}command.service.update",outcome="success"}} 1.0
         """,
     ),
 }

@@ -19,7 +19,7 @@ from components.settings.delivery import DeliverySettings
 from service.app import create_app
 from tests.automation import factories, fakes
 from tests.service.clients import settings_of_app
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import client_of
 
 READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
@@ -34,19 +34,19 @@ def use_triggers(world, changed):
 
 @pytest.mark.parametrize(("trigger", "why"), [(None, "does not exist"), (STARTING, "is not ready")])
 async def test_rejects_custom_event_until_trigger_is_ready(make, trigger, why):
-    world, changed = make(), {naming.FOREIGN_EVENTS_TRIGGER: trigger}
+    world, changed = make(), {naming.CUSTOM_EVENTS_TRIGGER: trigger}
     use_triggers(world, changed)
     world.automation.subscribers.replace({world.function: Subscription('[{"type": "order.paid"}]')})
     event = structured("order.paid", {}, thirdpartyid="tp1")
 
     rejected = await client_of(world).post_event(event)
     assert (rejected.status_code, world.starts.sent) == (503, [])
-    assert f"the Trigger {naming.FOREIGN_EVENTS_TRIGGER} {why}" in rejected.json()["error"]
+    assert f"the Trigger {naming.CUSTOM_EVENTS_TRIGGER} {why}" in rejected.json()["error"]
     changed.clear()
     assert ((await client_of(world).post_event(event)).status_code, len(world.starts.sent)) == (202, 1)
 
 
-@pytest.mark.parametrize("name", [naming.FOREIGN_EVENTS_TRIGGER, BUILD_RESULTS])
+@pytest.mark.parametrize("name", [naming.CUSTOM_EVENTS_TRIGGER, BUILD_RESULTS])
 async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
     world = make()
     use_triggers(world, {name: None})
@@ -90,7 +90,7 @@ def has_trigger(world):
 
 
 async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
-    event = structured(f"{NEWER}invoke.async", {"payload": 1}, subject=str(switched.function))
+    event = structured(f"{TYPE_PREFIX}invoke.async", {"payload": 1}, subject=str(switched.function))
     assert (await client_of(switched).post_event(event)).status_code == 503
 
     reconciler = create_reconciler(switched.parts, switched.automation.process_observation)

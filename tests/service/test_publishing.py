@@ -13,7 +13,7 @@ from components.event_paths import EVENT_PATHS
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
-from tests.service.messages import NEWER, STRUCTURED, binary, sign, structured
+from tests.service.messages import STRUCTURED, TYPE_PREFIX, binary, sign, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.service.test_invocation_records import ADDRESS, OTHER_ADDRESS, AddressedPods
 from tests.tinyserver import Response, TinyServer
@@ -22,7 +22,7 @@ ISOLATED = TenantSettings(isolation=True)
 FUNCTION = FunctionId("tp1", "p1")
 PUBLISH, DELIVER = f"/publish/{FUNCTION}", f"/delivery/{FUNCTION}"
 ORDER = {"type": "order.paid", "data": {"order": 17}, "source": "shop"}
-DELETE = f"{NEWER}command.service.delete"
+DELETE = f"{TYPE_PREFIX}command.service.delete"
 EVENT_HEADERS = {"ce-specversion": "1.0", "ce-id": "2", "ce-source": "f", "content-type": "application/json"}
 
 
@@ -182,7 +182,7 @@ async def test_checks_response_to_synchronous_invocation(is_isolated, status, te
     headers = EVENT_HEADERS | {"ce-type": "invoice.made", "ce-thirdpartyid": "tp2"}
     world.functions.answer = FunctionResponse(status=200, headers=headers, body=b"{}")
 
-    invocation = binary(type=f"{NEWER}invoke.sync", subject=str(FUNCTION), data={"payload": {}})
+    invocation = binary(type=f"{TYPE_PREFIX}invoke.sync", subject=str(FUNCTION), data={"payload": {}})
     response = await Client(world.app, bearer("bare")).post_event(invocation)
 
     assert (response.status_code, response.headers.get("ce-thirdpartyid")) == (status, tenant)
@@ -191,7 +191,7 @@ async def test_checks_response_to_synchronous_invocation(is_isolated, status, te
 async def test_event_api_needs_credentials(make, signatures):
     world = make(signatures=signatures, allows_anonymous_events=False)
     world.write_tokens("", TOKEN_LINES["reader"])
-    cancel = structured(type=f"{NEWER}command.build.cancel", subject=str(FUNCTION), data={})
+    cancel = structured(type=f"{TYPE_PREFIX}command.build.cancel", subject=str(FUNCTION), data={})
     anonymous, over_tls = Client(world.app), Client(world.app, base_url="https://service")
 
     for path in EVENT_PATHS[1:]:

@@ -21,7 +21,7 @@ from tests.docs.generate import routes as route_reference
 from tests.service import clients, messages
 from tests.service.clients import Client
 from tests.service.console_helpers import SAME_ORIGIN, browser_of, sign_in
-from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
+from tests.service.messages import OLDER, STRUCTURED, TYPE_PREFIX, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer
 
 REQUIRED_PERMISSIONS = {
@@ -205,7 +205,7 @@ async def request_route(world, port, name, headers):
     (method, address), path, body = method_and_url(name), name.partition(" ")[2], b""
     kind = "application/x-www-form-urlencoded" if path.startswith("/console") else "application/json"
     if method == "POST" and (path in EVENT_PATHS or name in BROKER_ROUTES):
-        kind, body = STRUCTURED, json.dumps(event(f"{NEWER}command.build.cancel")).encode()
+        kind, body = STRUCTURED, json.dumps(event(f"{TYPE_PREFIX}command.build.cancel")).encode()
     elif method == "POST" and not path.startswith("/console"):
         body = b"{}"
     return await send(world, port, method, address, {"content-type": kind, **headers}, body)
@@ -411,10 +411,10 @@ async def test_signed_paths_without_broker_port(signing):
 
 
 PLANNED = {
-    *(f"{NEWER}command.build.{verb}" for verb in ("cancel", "retry", "start")),
-    *(f"{NEWER}command.function.{verb}" for verb in ("deploy", "promote", "rollback")),
-    *(f"{NEWER}command.service.{verb}" for verb in ("create", "delete", "update")),
-    *(f"{NEWER}lifecycle.build.{end}" for end in ("completed", "failed", "timeout")),
+    *(f"{TYPE_PREFIX}command.build.{verb}" for verb in ("cancel", "retry", "start")),
+    *(f"{TYPE_PREFIX}command.function.{verb}" for verb in ("deploy", "promote", "rollback")),
+    *(f"{TYPE_PREFIX}command.service.{verb}" for verb in ("create", "delete", "update")),
+    *(f"{TYPE_PREFIX}lifecycle.build.{end}" for end in ("completed", "failed", "timeout")),
     *(f"{OLDER}{name}" for name in ("build.complete", "build.failed", "build.start", "service.delete")),
 }
 """Types whose events have a plan, so that who may approve it may send them with its id."""
@@ -450,7 +450,10 @@ async def test_events_require_matching_permission(mode, world):
 
 
 async def test_unauthorized_event_is_not_dead_lettered(signing, program):
-    world, kind = signing(refused_events_url=program.url, broker_port=8082), f"{NEWER}command.function.deploy"
+    world, kind = (
+        signing(refused_events_url=program.url, broker_port=8082),
+        f"{TYPE_PREFIX}command.function.deploy",
+    )
     world.automation.subscribers.put(FunctionId("acme", "spy"), Subscription(on=json.dumps([{"type": kind}])))
     spec = {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}
     for port, address, role, changes, status in [

@@ -154,11 +154,11 @@ def environ(monkeypatch, logged):
     ({"PULUMI_ENGINE": "automation-api"}, "but `pulumi` was not found on the PATH."),
     ({"PULUMI_BACKEND_URL": "s3://bucket?regoin=eu"}, "'regoin'"),
 )
-def test_invalid_settings_exit_with_status_2(variables, said, environ, capsys):
+def test_invalid_settings_exit_with_status_2(variables, reported, environ, capsys):
     environ.update(variables)
 
     assert program.main() == 2
-    assert said in capsys.readouterr().err
+    assert reported in capsys.readouterr().err
 
 
 def test_startup_freezes_gc_and_rejects_unusable_certificate(environ, empty, capsys, monkeypatch):

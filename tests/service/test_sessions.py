@@ -233,12 +233,12 @@ def test_user_has_all_provider_names_as_aliases(claims, name, also):
     ({}, 500, [RSA], "returned status 500"),
     ({}, 200, [], "cannot read the identity provider"),
 )
-async def test_unreadable_provider_keys_return_503(about, status, keys, said, browser, issuer):
+async def test_unreadable_provider_keys_return_503(about, status, keys, reported, browser, issuer):
     issuer.about, issuer.status, issuer.keys = issuer.about | about, status, keys
 
     page = await browser.get("/console", headers=issuer.bearer())
 
-    assert (page.status_code, page.headers["retry-after"], said in page.text) == (503, "5", True)
+    assert (page.status_code, page.headers["retry-after"], reported in page.text) == (503, "5", True)
 
 
 @pytest.mark.virtual_clock

@@ -241,8 +241,8 @@ def test_reports_all_invalid_and_missing_values():
     ("staging", "stg", (10, 5), "", 3),
     ("PRD", "prd", (20, 10), "", 3),
 )
-def test_environment_sets_namespace_and_limits(said, meant, builds, host, drain_delay):
-    settings = read({**REQUIRED_VARIABLES, "ENVIRONMENT": said})
+def test_environment_sets_namespace_and_limits(reported, meant, builds, host, drain_delay):
+    settings = read({**REQUIRED_VARIABLES, "ENVIRONMENT": reported})
 
     automation = settings.automation
     assert (automation.environment, automation.namespace) == (meant, f"knative-lambda-{meant}")
@@ -292,10 +292,10 @@ CONDITIONS = (
     (WRONG_GATE, "; rule 1: name is 'Big': expected"),
     (WRONG_GATE, f"; rule 1: unknown field 'kind'; allowed: {CONDITIONS}"),
 )
-def test_each_mistake_is_reported_once_without_secrets(changes, said):
+def test_each_mistake_is_reported_once_without_secrets(changes, reported):
     (problem,) = read_problems(REQUIRED_VARIABLES | changes)
 
-    assert (said in problem, "hush-hush" in problem) == (True, False), problem
+    assert (reported in problem, "hush-hush" in problem) == (True, False), problem
 
 
 @cases(

@@ -25,7 +25,7 @@ from service.consumer.settings import read
 from service.sent_events import parse_sent_event
 from tests.automation.tables import cases
 from tests.service.clients import Client
-from tests.service.messages import CALL, NEWER, STRUCTURED, TRACE, binary, event, raw, structured
+from tests.service.messages import CALL, STRUCTURED, TRACE, TYPE_PREFIX, binary, event, raw, structured
 from tests.service.rest_harness import client_of
 from tests.service.test_consumer import REQUIRED_VARIABLES
 
@@ -106,7 +106,7 @@ def test_largest_accepted_event_is_delivered_dead_lettered_and_replayed(make_eve
 
 def test_returned_event_does_not_grow():
     result = b'{"result":{"body":{"specversion":"1.0","type":"a","data":%s}}}' % cyrillic(8_000_000)
-    response = parse(binary(f"{NEWER}response.success", body=result, holdsevents="true"))
+    response = parse(binary(f"{TYPE_PREFIX}response.success", body=result, holdsevents="true"))
 
     (message,) = returned_events(response, CONTEXT)
 
@@ -115,7 +115,7 @@ def test_returned_event_does_not_grow():
 
 def test_subscriber_of_a_large_rejection_gets_it_without_the_rejected_event():
     data = {"error": {"code": "X"}, "deadLetter": {"event": "x" * (MAX_DATA_BYTES * 4 // 3)}}
-    response = parse(binary(f"{NEWER}response.error", data, deadletter="true"))
+    response = parse(binary(f"{TYPE_PREFIX}response.error", data, deadletter="true"))
 
     assert json.loads(start_event_of(response).body) == {"error": {"code": "X"}}
 
@@ -134,7 +134,7 @@ def test_large_event_that_cannot_be_delivered_is_rejected_permanently(make_event
     (lambda: binary(PAID, body=bytes(MAX_EVENT_BYTES)), 202),
     (lambda: binary(PAID, body=bytes(MAX_EVENT_BYTES + 1)), 413),
     (lambda: binary(CALL, body=bytes(MAX_API_BYTES + 1)), 202),
-    (lambda: binary(f"{NEWER}invoke.async", body=bytes(MAX_API_BYTES + 1)), 413),
+    (lambda: binary(f"{TYPE_PREFIX}invoke.async", body=bytes(MAX_API_BYTES + 1)), 413),
     (lambda: binary(PAID, note="x" * 65_000), 202),
     (lambda: binary(PAID, note="x" * 66_000), 400),
     (lambda: structured(PAID, note="x" * 66_000), 400),
@@ -165,7 +165,12 @@ async def test_control_plane_checks_attributes(make, mode, path):
 @pytest.mark.parametrize("mode", [binary, structured])
 async def test_only_the_brokers_copy_of_a_functions_event_may_exceed_the_api_limit(make, mode):
     broker, data = client_of(make(), {}), {"rows": "x" * 70_000}
-    sent = [(CALL, "/"), (f"{NEWER}response.success", "/"), (f"{NEWER}invoke.async", "/"), (CALL, "/events")]
+    sent = [
+        (CALL, "/"),
+        (f"{TYPE_PREFIX}response.success", "/"),
+        (f"{TYPE_PREFIX}invoke.async", "/"),
+        (CALL, "/events"),
+    ]
 
     responses = [await broker.post_event(mode(kind, data, subject="mail"), path) for kind, path in sent]
 

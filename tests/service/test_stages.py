@@ -20,7 +20,7 @@ from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases
 from tests.service.clients import error_text
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import GATES, TOKEN
 from tests.service.tenant_harness import ACME, SHOP, TOKEN_FILE, client_for
 
@@ -51,7 +51,7 @@ async def send(world, kind, name, data, token=TOKEN, **attributes):
 async def deploy(world, name, token=TOKEN, ttl=None, attributes=None, **spec):
     source = {"type": "image", "image": {"repository": f"{world.settings.registry}/acme/app", "tag": "1"}}
     data = {"spec": {"source": source, **spec}, **({"ttl_seconds": ttl} if ttl else {})}
-    return await send(world, f"{NEWER}command.function.deploy", name, data, token, **(attributes or {}))
+    return await send(world, f"{TYPE_PREFIX}command.function.deploy", name, data, token, **(attributes or {}))
 
 
 async def deploy_all(world, *names, **options):
@@ -371,7 +371,7 @@ async def test_certificate_of_a_function_that_leaves_a_preview_early_is_deleted(
         for name in ("app", "old")
     )
     world.secret_storage.values |= {kept: b"", deleted: b""}
-    await send(world, f"{NEWER}command.service.delete", "acme..pr-1/old", {})
+    await send(world, f"{TYPE_PREFIX}command.service.delete", "acme..pr-1/old", {})
 
     await sweep(world, hours=6)
 
@@ -394,7 +394,7 @@ async def test_expired_stage_returns_only_with_a_time_to_live(world):
     assert "is being deleted" in error_text(await deploy(world, "acme..pr-1/app", ttl=HOUR), 409)
     await sweep(world, seconds=1)
 
-    rollback = await send(world, f"{NEWER}command.function.rollback", "acme..pr-1/app", {})
+    rollback = await send(world, f"{TYPE_PREFIX}command.function.rollback", "acme..pr-1/app", {})
     for response in (rollback, await deploy(world, "acme..pr-1/app")):
         assert "to create it again, deploy with a time to live" in error_text(response, 400)
     await client_for(world).put("/tenants/acme..pr-1/secrets/KEY", content=b"new")
@@ -457,7 +457,7 @@ async def test_gates_apply_in_stages_but_do_not_keep_a_temporary_one(make_world)
     staging = await client_for(world).delete("/stages/acme..staging")
     assert (staging.status_code, staging.json()["remaining"]) == (202, ["app"])
     assert (await client_for(world).json("/tenants/acme..staging/secrets"))["keys"] == ["KEY"]
-    assert (await send(world, f"{NEWER}command.service.delete", "acme..pr-1/app", {})).json()[
+    assert (await send(world, f"{TYPE_PREFIX}command.service.delete", "acme..pr-1/app", {})).json()[
         "status"
     ] == "parked"
 

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import client_of
 
 PAID = structured("order.paid", {"order": 17}, thirdpartyid="tp1", source="io.knative.lambda/lambda-tp1-p1")
@@ -32,6 +32,6 @@ async def test_custom_events_are_accepted_and_routed_without_the_storage(make):
     for path in ("/publish/tp1/p1", "/events", "/foreign-events"):
         assert (await client.post_event(PAID, path)).status_code == 202, path
     assert len(world.starts.sent) == 3
-    invocation = structured(f"{NEWER}invoke.async", {"payload": 1}, subject="tp1/p1")
+    invocation = structured(f"{TYPE_PREFIX}invoke.async", {"payload": 1}, subject="tp1/p1")
     assert (await client.post_event(invocation, "/events")).status_code == 503
     assert await client.status("/functions") == 503

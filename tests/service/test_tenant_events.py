@@ -18,12 +18,12 @@ from service.event_signatures import SignatureSettings
 from service.sessions import Sessions
 from service.tokens import RIGHTS, Holder, Tokens
 from tests.service.clients import Client
-from tests.service.messages import DELETE, KEY, NEWER, START, alone_in_a_batch, binary, sign, structured
+from tests.service.messages import DELETE, KEY, START, TYPE_PREFIX, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_harness import bearer
 from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
 
 ACME_KEY = "whsec_" + base64.b64encode(b"a" * 32).decode()
-DEPLOY = f"{NEWER}command.function.deploy"
+DEPLOY = f"{TYPE_PREFIX}command.function.deploy"
 INLINE = {
     "source": {"type": "inline", "inline": {"code": "def handler(event): pass"}},
     "runtime": {"language": "python"},
@@ -87,8 +87,12 @@ async def test_event_cannot_name_the_code_image_or_secret_of_another_tenant(worl
         (START, {}, "all tenants share the default location"),
         (START, {"s3_prefix": "third-party/shop/parser/hello/"}, "source location"),
         (START, {"s3_prefix": "global/parser/hello/"}, "source location"),
-        (f"{NEWER}command.build.retry", {"s3_prefix": "third-party/shop/parser/hello/"}, "source location"),
-        (f"{NEWER}command.build.retry", {"s3_bucket": uploads}, "names no source location"),
+        (
+            f"{TYPE_PREFIX}command.build.retry",
+            {"s3_prefix": "third-party/shop/parser/hello/"},
+            "source location",
+        ),
+        (f"{TYPE_PREFIX}command.build.retry", {"s3_bucket": uploads}, "names no source location"),
         (DEPLOY, source("s3", bucket=uploads, key="build-context/hello/acme2/code/0"), "source location"),
         (DEPLOY, source("s3", bucket=uploads, key="code/fn-shop-payroll/0.tar.gz"), "source location"),
         (
@@ -105,11 +109,11 @@ async def test_event_cannot_name_the_code_image_or_secret_of_another_tenant(worl
         ),
         (DEPLOY, {"spec": INLINE | secret_variable("function-shop-payroll")}, "Secrets of tenant acme"),
         (
-            f"{NEWER}lifecycle.build.completed",
+            f"{TYPE_PREFIX}lifecycle.build.completed",
             {"image_uri": f"{world.settings.image_repository}:x"},
             "cannot send",
         ),
-        (f"{NEWER}response.success", {"contextId": "of-shop"}, "cannot send"),
+        (f"{TYPE_PREFIX}response.success", {"contextId": "of-shop"}, "cannot send"),
     ]:
         response = await send(kind, data)
         assert (response.status_code, problem in response.json()["error"]) == (403, True), (
@@ -135,7 +139,7 @@ async def test_tenant_deploys_its_own_code_images_and_secrets(world, send):
     for kind, data in [
         (DEPLOY, {"spec": INLINE | secret_variable("function-acme-hello")}),
         (START, {"s3_prefix": "third-party/acme/parser/hello/"}),
-        (f"{NEWER}command.build.retry", {}),
+        (f"{TYPE_PREFIX}command.build.retry", {}),
         (DEPLOY, source("image", repository=f"{world.settings.registry}/acme/app", tag="1")),
         (DELETE, {}),
     ]:

@@ -10,7 +10,7 @@ from automation.events.model import FunctionId
 from components.settings.tenants import TenantSettings
 from service.event_quota import WINDOW_SECONDS
 from tests.service.clients import Client
-from tests.service.messages import DELETE, NEWER, batch, binary, event, structured
+from tests.service.messages import DELETE, TYPE_PREFIX, batch, binary, event, structured
 from tests.service.rest_harness import TOKEN
 from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for
 from tests.service.test_invocation_records import ADDRESS, AddressedPods
@@ -86,7 +86,10 @@ async def test_functions_share_the_quota_with_credentials(make):
     world = make(settings=settings, parts={"pod_logs": pods})
     world.write_tokens(*TOKEN_FILE)
     await send(world)
-    function, response = Client(world.app, address=ADDRESS), ORDER | {"type": f"{NEWER}response.success"}
+    function, response = (
+        Client(world.app, address=ADDRESS),
+        ORDER | {"type": f"{TYPE_PREFIX}response.success"},
+    )
     statuses = [
         (await function.post_event(binary(**fields), f"/publish/{HELLO}")).status_code
         for fields in (ORDER, ORDER, response)

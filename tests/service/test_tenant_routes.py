@@ -20,7 +20,7 @@ from service.route_policy import (
 )
 from tests.service.clients import Client
 from tests.service.console_helpers import SAME_ORIGIN, assert_shows, browser_of, page_text, sign_in
-from tests.service.messages import DELETE, NEWER, structured
+from tests.service.messages import DELETE, TYPE_PREFIX, structured
 from tests.service.rest_harness import TOKEN, bearer
 from tests.service.shop_harness import WORKS
 from tests.service.tenant_harness import ACME, CORRELATION_ID, HELLO, SHOP, client_for, two_tenants
@@ -268,7 +268,7 @@ async def test_tenants_may_use_the_same_build_id(world):
     [
         {"type": DELETE, "data": {}},
         {
-            "type": f"{NEWER}invoke.async",
+            "type": f"{TYPE_PREFIX}invoke.async",
             "data": {"functionName": "payroll", "namespace": "shop", "payload": 1},
         },
         {"type": "order.paid", "thirdpartyid": "acme", "datacontenttype": "application/cloudevents+json"},

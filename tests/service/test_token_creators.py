@@ -16,7 +16,7 @@ from service.token_creators import Creators, holder_of_line
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.service.clients import error_text
 from tests.service.console_helpers import browser_of, deletion, sign_in
-from tests.service.messages import NEWER
+from tests.service.messages import TYPE_PREFIX
 from tests.service.rest_harness import GATES, TOKEN
 from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
 from tests.service.test_stages import HOUR, deploy, deploy_all, list_stages, send
@@ -284,7 +284,7 @@ async def test_limited_token_cannot_approve_secrets_of_a_permanent_stage(world):
         id=f"plan-{'0' * 32}",
         owner=function,
         keys=("KEY",),
-        status=Status.PARKED,
+        status=Status.PENDING_APPROVAL,
         at=now,
         expires_at=now,
         by="amy",
@@ -312,9 +312,9 @@ async def test_limited_token_and_its_tokens_change_only_temporary_stages(world, 
         rejected = [
             await deploy(world, name, token),
             await deploy(world, name, token, attributes={"dryrun": True}),
-            await send(world, f"{NEWER}command.build.start", name, {"s3_prefix": folder}, token),
+            await send(world, f"{TYPE_PREFIX}command.build.start", name, {"s3_prefix": folder}, token),
             await deploy(world, "acme..pr-main/app", token, ttl=HOUR),
-            await send(world, f"{NEWER}command.service.delete", "acme..pr-main/app", {}, token),
+            await send(world, f"{TYPE_PREFIX}command.service.delete", "acme..pr-main/app", {}, token),
             await client.put("/tenants/acme..pr-main/secrets/KEY", content=b"x"),
             await client.delete("/stages/acme..pr-main"),
         ]

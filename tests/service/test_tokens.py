@@ -27,7 +27,7 @@ from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text
 from tests.service.durable_helpers import REFUNDS, begin, start_waiting_run
-from tests.service.messages import NEWER, PLAN, batch, binary, event, structured, with_headers
+from tests.service.messages import PLAN, TYPE_PREFIX, batch, binary, event, structured, with_headers
 from tests.service.rest_harness import GATES, OTHER, TOKEN, bearer, client_of
 
 AWS = "/2025-12-01"
@@ -136,7 +136,7 @@ async def test_event_with_token_needs_permission_not_signature(client, automatio
             await client.post_event(binary(), path, **bearer(who)), 403
         )
     retry_with_other_source = binary(
-        f"{NEWER}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello"
+        f"{TYPE_PREFIX}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello"
     )
     assert "lacks the deploy permission" in error_text(
         await client.post_event(retry_with_other_source, "/events", **bearer("named")), 403
@@ -166,7 +166,9 @@ async def test_anonymous_senders_see_no_private_data(make):
     anonymous, deployer = client_of(world, {}), client_of(world)
 
     def command(name, data, **attributes):
-        return event(f"{NEWER}command.{name}", data, id=f"{name} {data}", subject="tp1/p1", **attributes)
+        return event(
+            f"{TYPE_PREFIX}command.{name}", data, id=f"{name} {data}", subject="tp1/p1", **attributes
+        )
 
     world.put(f"def handler(event):\n    return '{code}'\n".encode())
     await world.deploy()

@@ -27,7 +27,7 @@ class Invariants:
         self._checked = None
 
     def note_sent(self, command):
-        replay_test = self._platform.state.trial
+        replay_test = self._platform.state.replay_test
         if command.name == "promote-trial" and replay_test:
             self._promoted.add(dict(replay_test.candidate.configuration.env).get("STAMP"))
 
@@ -109,7 +109,7 @@ class Invariants:
                 f"revision {deployment.number} names the revision of another one"
             )
         assert not (state.build and state.build.is_live), "a build never ends"
-        assert not (state.trial and state.trial.is_running), "a replay test never ends"
+        assert not (state.replay_test and state.replay_test.is_running), "a replay test never ends"
         assert not (state.rollout and state.rollout.is_starting), "a rollout never ends"
         if not (state.rollout and state.rollout.failure):
             properties.check_history(knative, describe(state))

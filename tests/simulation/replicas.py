@@ -21,7 +21,7 @@ from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
-from components.manifests.trial import CALLER, NEW, OLD
+from components.manifests.replay_test import CALLER, NEW, OLD
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from kn_common.state_storage.stack_files import Storage, StorageOptions

@@ -9,7 +9,7 @@ from automation.assembly import create_replay_test_watcher
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
-from automation.functions.inputs import TrialEnded
+from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.status import status_of
 from automation.runs.invocation_history import InvocationRecord
@@ -55,13 +55,13 @@ class ReplayTestWorld(World):
 
     def end(self, verdict):
         self.automation.process_observation(
-            self.function, TrialEnded(id=self.describe()["trial"]["id"], verdict=verdict)
+            self.function, ReplayTestEnded(id=self.describe()["trial"]["id"], verdict=verdict)
         )
 
-    def promotion(self, trial="", by="ann"):
+    def promotion(self, replay_test="", by="ann"):
         meta = dataclasses.replace(self.meta("function.promote"), sender=Sender(name=by))
         return FunctionPromote(
-            meta=meta, function=self.function, trial=trial or self.describe()["trial"]["id"]
+            meta=meta, function=self.function, replay_test=replay_test or self.describe()["trial"]["id"]
         )
 
     @property
@@ -149,7 +149,7 @@ async def test_promotion_requires_test_id_and_keeps_author(world):
         "of the last 2 invocations, 1 returns the same response, 1 differs (total)"
     )
     assert condition.line == expected_line
-    await world.send(dataclasses.replace(world.promotion(), trial=""))
+    await world.send(dataclasses.replace(world.promotion(), replay_test=""))
     with pytest.raises(
         InvalidEvent,
         match=r"tp1/p1 has no change waiting in replay test 00000000; the open replay test is .*",
@@ -169,13 +169,17 @@ async def test_gated_promotion_waits_for_approval(verdict, world):
     if verdict:
         world.end(VERDICTS[verdict])
     event = world.promotion()
-    parked = await world.send(event)
-    assert (parked.status, parked.fields["gates"], world.stands[0]) == ("parked", ["answers"], 1)
-    assert parked.fields["summary"][-1]["text"] == (
+    pending_approval = await world.send(event)
+    assert (pending_approval.status, pending_approval.fields["gates"], world.stands[0]) == (
+        "parked",
+        ["answers"],
+        1,
+    )
+    assert pending_approval.fields["summary"][-1]["text"] == (
         VERDICTS[verdict].text if verdict else "the replay test has not finished"
     )
     meta = dataclasses.replace(
-        event.meta, plan_id=parked.fields["plan_id"], sender=Sender(name="cy", approves=True)
+        event.meta, plan_id=pending_approval.fields["plan_id"], sender=Sender(name="cy", approves=True)
     )
     await world.send(dataclasses.replace(event, meta=meta))
     assert (world.stands, world.describe()["revisions"][0]["revision"]) == ((2, "rolled_out"), 2)

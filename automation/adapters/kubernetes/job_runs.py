@@ -13,7 +13,7 @@ from automation.adapters.kubernetes.client import (
 )
 from automation.events.model import HAS_FUNCTION_LABELS
 from automation.ports import Json
-from components.manifests import job_run, trial
+from components.manifests import job_run, replay_test
 from kn_common.kubernetes_client.rest import AlreadyExists, NotFound
 from monitor.caller import RESPONSE_LOG_MESSAGE
 from monitor.trial.caller import REPORT_LOG_MESSAGE
@@ -58,7 +58,7 @@ class KubernetesJobRuns(NamespaceClient):
             self._client.delete(f"{self._jobs}/{job}", {"propagationPolicy": "Background"})
 
     def replay_test_jobs(self) -> Sequence[Json]:
-        labels = f"app.kubernetes.io/component={trial.COMPONENT},{HAS_FUNCTION_LABELS}"
+        labels = f"app.kubernetes.io/component={replay_test.COMPONENT},{HAS_FUNCTION_LABELS}"
         return self._list(self._jobs, labels, limit=PAGE_SIZE)
 
     def ensure_config_map(self, config_map: Json) -> None:
@@ -69,7 +69,7 @@ class KubernetesJobRuns(NamespaceClient):
         return self._find_log_entry(pod, job_run.CALLER, RESPONSE_LOG_MESSAGE)
 
     def report(self, pod: str) -> Json | None:
-        return self._find_log_entry(pod, trial.CALLER, REPORT_LOG_MESSAGE)
+        return self._find_log_entry(pod, replay_test.CALLER, REPORT_LOG_MESSAGE)
 
     def _find_log_entry(self, pod: str, container: str, message: str) -> Json | None:
         text = ""

@@ -16,14 +16,14 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.kubernetes.client import PAGE_SIZE
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.metering.lifetimes import PodLifetimes
-from components.manifests import trial
+from components.manifests import replay_test
 from kn_common.kubernetes_client.kubeconfig import ConfigError
 from kn_common.kubernetes_client.rest import ApiError, Client, Gone, Unreachable
 
 _COMPONENT: Final = "app.kubernetes.io/component"
 SELECTOR: Final = f"{_COMPONENT}=function,{HAS_FUNCTION_LABELS}"
 """Selects the instances of functions, and the pods of their Jobs."""
-_WATCH_SELECTOR: Final = f"{_COMPONENT} in (function,build,{trial.COMPONENT}),{HAS_FUNCTION_LABELS}"
+_WATCH_SELECTOR: Final = f"{_COMPONENT} in (function,build,{replay_test.COMPONENT}),{HAS_FUNCTION_LABELS}"
 
 WATCH_SECONDS: Final = 10
 """Duration of one watch request. A quiet watch looks like a lost one until the server ends it on time."""

@@ -169,7 +169,7 @@ def test_exports_stacks_of_another_project(dev: SampleProject) -> None:
 
 
 @pytest.mark.parametrize(
-    ("argv", "code", "said"),
+    ("argv", "code", "reported"),
     [
         pytest.param(["out"], 1, "stack 'dev' has no Kubernetes objects to write: its state", id="empty"),
         pytest.param(["out", "-s", "nope"], 6, "no stack named 'nope' found", id="no-stack"),
@@ -183,9 +183,9 @@ def test_exports_stacks_of_another_project(dev: SampleProject) -> None:
         pytest.param([], 2, "the following arguments are required: folder", id="no-folder"),
     ],
 )
-def test_reports_export_errors(dev: SampleProject, argv: list[str], code: int, said: str) -> None:
+def test_reports_export_errors(dev: SampleProject, argv: list[str], code: int, reported: str) -> None:
     result = dev.run("manifests", *argv)
 
     assert result.code == code
-    assert said in result.err
+    assert reported in result.err
     assert not (dev.folder / "out").exists()

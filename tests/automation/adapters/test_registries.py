@@ -57,9 +57,11 @@ def oci(faults, **values):
     (":t", 401, b"", None),
     (":t", 403, b"", None),
 )
-def test_resolves_tag_or_digest(name, status, said, found, faults):
+def test_resolves_tag_or_digest(name, status, reported, found, faults):
     faults.fail(
-        "GET", f"/v2/functions/manifests/{name.partition('@')[2] or 't'}", faults.respond_with(status, said)
+        "GET",
+        f"/v2/functions/manifests/{name.partition('@')[2] or 't'}",
+        faults.respond_with(status, reported),
     )
     assert oci(faults).find(f"r.test/functions{name}") == found
     assert oci(faults).has_image(f"r.test/functions{name}") is (found and bool(found.digest))
@@ -200,9 +202,9 @@ def test_compiler_cache_contents_and_expiry(registry, tmp_path):
     ("fatal error: out of memory", DependencyUnavailable),
     ("parser.go:4:2: module lookup disabled by GOPROXY=off", DependencyUnavailable),
 )
-def test_only_code_errors_skip_fallback_build(said, error, tmp_path, capfd):
+def test_only_code_errors_skip_fallback_build(reported, error, tmp_path, capfd):
     (go := tmp_path / "go/bin/go").parent.mkdir(parents=True)
-    go.write_text(f"#!/bin/sh\ncat <<'END'\n{said}\nEND\nexit 1\n")
+    go.write_text(f"#!/bin/sh\ncat <<'END'\n{reported}\nEND\nexit 1\n")
     go.chmod(0o755)
     build_context = context(
         {"parser.go": "package parser\nfunc Handler(event any) {}\n"}, wrapper={"go.mod": b""}
@@ -212,7 +214,7 @@ def test_only_code_errors_skip_fallback_build(said, error, tmp_path, capfd):
         compiler_cache.compile_context(
             tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")}
         )
-    assert said in capfd.readouterr().out
+    assert reported in capfd.readouterr().out
     assert str(failure.value).endswith(
         "exit status 1" if error is CompileError else "compiler exited with status 1"
     )

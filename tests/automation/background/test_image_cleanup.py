@@ -158,7 +158,7 @@ async def test_keeps_image_of_a_pending_approval(world):
     world.reconfigure(gates=GateSettings(rules='[{"name": "all", "when": {"kinds": ["Service"]}}]'))
     world.specify(function=OTHER, image=world.name(digest))
 
-    assert world.automation.deps.state(OTHER).parked
+    assert world.automation.deps.state(OTHER).pending_approval
     assert (world.clean(), world.has(digest)) == (0, True)
 
 

@@ -44,13 +44,13 @@ def superseding(world, _):
     (lambda world, _: world.delete(), {}, {"status": "failed", "reason": "deleted", "duration": 42}),
     (superseding, {}, {"status": "failed", "reason": "superseded", "duration": 42}),
 )
-async def test_build_is_recorded_from_start_to_end(end, said, kept, world):
+async def test_build_is_recorded_from_start_to_end(end, reported, kept, world):
     started = world.start()
     running = await world.automation.builds.find(started.fields["build_id"])
     assert (running.status, running.ended_at, running.duration) == ("running", None, None)
     world.logs.logs[running.job_name] = LOG
     world.clock.forward(seconds=42)
-    world.do(end(world, started, **said))
+    world.do(end(world, started, **reported))
     world.logs.logs.clear()
     entry = await world.automation.builds.find(running.build_id, preview=True)
     kept = {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None, **kept}
@@ -111,7 +111,7 @@ def test_reads_newer_entries_and_rejects_invalid():
 
 
 def test_image_lookup_is_tenant_scoped():
-    objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
+    objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, base_layers_hash="hash")
     images = archive.BuiltImages(objects)
     images.after(factories.running(), replace(factories.running(), built=built), None)
     assert images.find("tp1", "hash").image == IMAGE

@@ -96,7 +96,7 @@ def test_running_function_keeps_image_and_rolls_back(tmp_path):
     first = world.container()["image"]
     world.put(CODE + b"# changed\n")
     world.roll_out("sha256:" + "e" * 64)
-    earlier_base = world.recorded.built.below_code
+    earlier_base = world.recorded.built.base_layers_hash
 
     world.reconfigure(tenants=ISOLATED)
     world.do(world.rollback("1"))
@@ -106,7 +106,7 @@ def test_running_function_keeps_image_and_rolls_back(tmp_path):
         world.start(source_prefix="global/parser/p1/")
     world.store.objects[world.settings.source_bucket, "third-party/tp1/parser/p1/parser.py"] = CODE + b"#\n"
     world.start()
-    assert (world.recorded.reuse, world.recorded.built.below_code == earlier_base) == (None, False)
+    assert (world.recorded.reuse, world.recorded.built.base_layers_hash == earlier_base) == (None, False)
 
 
 @cases(

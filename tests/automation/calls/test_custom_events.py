@@ -154,8 +154,8 @@ async def test_returned_events_get_cause_and_tenant():
     (binary(), {"refusal": EventRejected("400")}, InvalidEvent, "400"),
     (binary(), {"unknown": UNAVAILABLE}, DependencyUnavailable, "away"),
 )
-async def test_unroutable_event_raises(message, trouble, error, said):
-    with pytest.raises(error, match=said):
+async def test_unroutable_event_raises(message, trouble, error, reported):
+    with pytest.raises(error, match=reported):
         await route(message, **trouble)
 
 

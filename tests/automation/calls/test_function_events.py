@@ -15,13 +15,13 @@ from automation.events.event_rules import RESPONSE_TYPES
 from automation.events.field_readers import tenant_of
 from automation.events.http_binding import BATCH, STRUCTURED
 from automation.events.model import FunctionId
-from automation.events.types import NEWER, TYPES
+from automation.events.types import TYPE_PREFIX, TYPES
 from tests.automation.tables import cases, expect_error
 
 FUNCTION = FunctionId("acme", "orders")
 EVENT = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.paid"}
 DELETE, SUCCESS, INVOKE = (
-    NEWER + name for name in ("command.service.delete", "response.success", "invoke.async")
+    TYPE_PREFIX + name for name in ("command.service.delete", "response.success", "invoke.async")
 )
 
 
@@ -67,7 +67,7 @@ def test_drops_headers_that_are_not_part_of_the_event():
 
 @cases(binary, structured)
 def test_rejects_every_platform_type_except_responses(encode):
-    for event_type in {*TYPES, f"{NEWER}command.of.a.later.release"} - RESPONSE_TYPES:
+    for event_type in {*TYPES, f"{TYPE_PREFIX}command.of.a.later.release"} - RESPONSE_TYPES:
         with expect_error("belongs to the platform", EventNotAllowed):
             checked(encode(type=event_type))
     for event_type in RESPONSE_TYPES:
@@ -93,7 +93,10 @@ def test_rejects_every_platform_type_except_responses(encode):
     nested_behind_headers=(binary(structured(type=DELETE)[1], STRUCTURED), "belongs to the platform"),
     batch=(binary(b"[]", BATCH), "publish each event separately"),
     holds_events=(binary(holdsevents="true"), "holdsevents: this attribute is reserved"),
-    dead_letter=(structured(type=f"{NEWER}response.error", deadletter="true"), "deadletter: this attribute"),
+    dead_letter=(
+        structured(type=f"{TYPE_PREFIX}response.error", deadletter="true"),
+        "deadletter: this attribute",
+    ),
     not_an_object=(({"content-type": STRUCTURED}, b"[]"), "a JSON object in UTF-8"),
     utf_16=(({"content-type": STRUCTURED}, json.dumps(EVENT).encode("utf-16")), "in UTF-8"),
     missing=(({"content-type": "application/json"}, b"{}"), "id, source, specversion, type: missing"),
@@ -106,7 +109,7 @@ def test_rejects_ambiguous_and_invalid_events(message, reason):
 
 
 def test_response_loses_its_copy_of_a_rejected_event():
-    response = binary(type=f"{NEWER}response.error", deadletter="true")
+    response = binary(type=f"{TYPE_PREFIX}response.error", deadletter="true")
 
     assert "deadletter" not in checked(response, is_response=True).attributes
 

@@ -40,13 +40,13 @@ from tests.automation.fakes import SUCCESS_RESPONSE, Broker, Functions
 from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
 
-NEWER, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
+TYPE_PREFIX, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
 UNAVAILABLE, SERVICE = DependencyUnavailable("it is away"), "serving.knative.dev/service"
 MEMORY = "out of memory (limit 512Mi); raise spec.resources.limits.memory"
 
 
 def call(kind="sync", attributes=None, **data):
-    envelope = {"id": "e 1", "source": "ci", "type": f"{NEWER}invoke.{kind}", **(attributes or {})}
+    envelope = {"id": "e 1", "source": "ci", "type": f"{TYPE_PREFIX}invoke.{kind}", **(attributes or {})}
     data = {"functionName": "greeter", "namespace": "acme", "payload": {"a": 1}, **data}
     return parse(envelope, data, correlation_id="c-1", traceparent=None)
 
@@ -97,7 +97,7 @@ def test_handler_sees_original_or_scheduled_event():
     )
     ping = factories.with_meta(call("async"), type="dev.knative.sources.ping")
     assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
-    assert json.loads(messages.direct_request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
+    assert json.loads(messages.direct_request(ping, None).body)["type"] == f"{TYPE_PREFIX}invoke.scheduled"
 
 
 @cases(
@@ -105,9 +105,9 @@ def test_handler_sees_original_or_scheduled_event():
     (None, UNAVAILABLE, DependencyUnavailable, "away"),
     (None, EventRejected("413"), InvalidEvent, "413"),
 )
-async def test_async_invocation_needs_trigger_and_broker(trigger, broker, error, said, world):
+async def test_async_invocation_needs_trigger_and_broker(trigger, broker, error, reported, world):
     world.trigger.side_effect, world.broker.error = trigger, broker
-    with pytest.raises(error, match=said):
+    with pytest.raises(error, match=reported):
         await world.take("async")
     assert (world.broker.sent, world.trigger.call_args.args) == ([], (GREETER,))
 
@@ -153,7 +153,12 @@ async def test_sync_invocation_has_deadline_and_response(deadline, told, seconds
     world.functions.answer = replace(SUCCESS_RESPONSE, headers=headers | {"set-cookie": "a=1"})
     result = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
     ((name, event, waited),) = world.functions.called
-    assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
+    assert (name, event["type"], event["source"], waited) == (
+        NAME,
+        f"{TYPE_PREFIX}invoke.sync",
+        "ci",
+        seconds,
+    )
     assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
     assert result == ResponseEvent(status=200, headers=headers, body=b"{}")
 
@@ -169,7 +174,7 @@ async def test_plain_response_becomes_event(status, body, kind, content, code, r
     world.functions.answer = response(status, body)
     result = (await world.take()).answer
     data = {"error": {}} | json.loads(result.body)
-    assert (result.status, result.headers["ce-type"]) == (status, f"{NEWER}response.{kind}")
+    assert (result.status, result.headers["ce-type"]) == (status, f"{TYPE_PREFIX}response.{kind}")
     assert data["result"] == {"statusCode": status, "body": content}
     assert (data["error"].get("code"), data["error"].get("retryable")) == (code, retryable)
 
@@ -215,7 +220,7 @@ async def test_missing_response_reports_reason(outcome, pod, left, status, code,
     assert data["error"]["message"].endswith(message)
     assert data["error"]["retryable"] is (outcome is None)
     headers = [result.headers[f"ce-{name}"] for name in ("type", "causationid", "correlationid")]
-    assert headers == [f"{NEWER}response.{kind}", "e%201", "c-1"]
+    assert headers == [f"{TYPE_PREFIX}response.{kind}", "e%201", "c-1"]
 
 
 async def test_rejects_sync_invocations_over_limit(world):
@@ -235,7 +240,7 @@ async def test_base64_payload_arrives_as_bytes(kind, world):
     (sent,) = world.broker.sent or [message for _, message, _ in world.functions.called]
     got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
     assert (got.data, got.invocation_id, got.envelope.id) == (b"\x00\x01\xff", "i-1", "e 1")
-    assert got.envelope.type == f"{NEWER}invoke.{kind}"
+    assert got.envelope.type == f"{TYPE_PREFIX}invoke.{kind}"
 
 
 @cases(
@@ -386,7 +391,7 @@ async def test_response_is_returned_when_storing_fails():
 
 def run(end="success", **data):
     """Returns the run that a function's response describes, as the control plane parses it."""
-    envelope = {"id": "1", "source": "io.knative.lambda/f", "type": f"{NEWER}response.{end}"}
+    envelope = {"id": "1", "source": "io.knative.lambda/f", "type": f"{TYPE_PREFIX}response.{end}"}
     return parse(envelope, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None).execution
 
 

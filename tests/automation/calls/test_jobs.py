@@ -233,11 +233,11 @@ def test_event_limits_are_capped_by_environment(idle):
     ({"tries": 4, "timeoutSeconds": 60}, "tries 4 is not allowed; allowed: at most 3"),
     ({"resources": {"cpu": 1, "memory": "512Mi"}, "tries": 1}, ""),
 )
-def test_event_cannot_exceed_approved_limits(job, said, idle):
+def test_event_cannot_exceed_approved_limits(job, reported, idle):
     idle.runs = idle.runs_with(gates=GateSettings(rules='[{"name": "big", "when": {"cores_above": 5}}]'))
-    with expect_error(said):
+    with expect_error(reported):
         idle.start(**job)
-    assert len(idle.cluster.all) == (not said)
+    assert len(idle.cluster.all) == (not reported)
 
 
 @cases(

@@ -67,10 +67,10 @@ def test_stores_any_body_with_valid_routing_key(body, content_type, type):
     *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
     (partial(binary, subject="s" * MAX_STORED_ATTRIBUTES_BYTES), "exceeds the limit of 81920"),
 )
-def test_rejects_invalid_or_oversized_event(make, said):
+def test_rejects_invalid_or_oversized_event(make, reported):
     with pytest.raises(InvalidEvent, match="invalid dead letter") as caught:
         make()
-    assert said in caught.value.details[0]
+    assert reported in caught.value.details[0]
 
 
 @cases(

@@ -50,7 +50,7 @@ def pending_callback_id(shop, run):
 
 
 def wait_for_end(shop, run):
-    return eventually(lambda: (execution := shop.executions.find(run.id)).is_told and execution)
+    return eventually(lambda: (execution := shop.executions.find(run.id)).is_reported and execution)
 
 
 @cases(('{"größe": 1}', {"größe": 1}), ("[]", []), serialized_in_its_own_way=("<done/>", "<done/>"))

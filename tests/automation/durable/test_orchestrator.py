@@ -144,14 +144,14 @@ def raw_call(event, context):
         MAX_RESULT,
     ),  # the SDK records it
 )
-def test_run_ends_with_result_or_error(handler, payload, status, said, replica, monkeypatch):
+def test_run_ends_with_result_or_error(handler, payload, status, reported, replica, monkeypatch):
     monkeypatch.setattr(handler_messages, "PAGE_BYTES", 1000)
     monkeypatch.setattr(handler_messages, "PAGE_ITEMS", 10)
     platform = Platform(["plain"], f=handler, g=lambda event, context: event)
     platform.functions["plain"] = lambda event: event * 2
     run = run_on(replica(platform), payload=payload)
     assert run.status == status
-    assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
+    assert reported in run.error["ErrorMessage"] if run.error else json.loads(run.result) == reported
 
 
 def test_callback_times_out_after_last_heartbeat(replica):

@@ -9,7 +9,7 @@ from automation.events.field_readers import MAX_PROBLEMS, validation_error
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, metric_label
 from automation.events.scan_policy import Scan
-from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
+from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES, convert
 from automation.functions.pod_status import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
@@ -17,34 +17,41 @@ from tests.automation.events.parsing import COMPLETE, DIGEST, DONE, IDS, START, 
 from tests.automation.tables import cases, expect_error
 
 ACME, NAME, CALLED = FunctionId("acme", "greeter"), {"name": "acme/greeter"}, {"functionName": "acme/greeter"}
-COMMAND, NOTICE, JOB = NEWER + "command.build.start", LEGACY + "parser.start", LEGACY + "job.start"
+COMMAND, NOTICE, JOB = (
+    TYPE_PREFIX + "command.build.start",
+    LEGACY_TYPE_PREFIX + "parser.start",
+    LEGACY_TYPE_PREFIX + "job.start",
+)
 SPEC = {"source": {"type": "inline", "inline": {"code": "1"}}, "runtime": {"language": "python"}}
 DEPLOY = {"metadata": {"name": "greeter", "namespace": "acme"}, "spec": SPEC}
 EVENTS = {
     START: (IDS, model.BuildStart),
-    LEGACY + "build.complete": (DONE, model.BuildComplete),
-    LEGACY + "build.failed": ({**IDS, "status": "failed"}, model.BuildFailed),
-    LEGACY + "service.delete": (IDS, model.ServiceDelete),
+    LEGACY_TYPE_PREFIX + "build.complete": (DONE, model.BuildComplete),
+    LEGACY_TYPE_PREFIX + "build.failed": ({**IDS, "status": "failed"}, model.BuildFailed),
+    LEGACY_TYPE_PREFIX + "service.delete": (IDS, model.ServiceDelete),
     COMMAND: (NAME, model.BuildStart),
-    NEWER + "command.build.retry": (NAME, model.BuildStart),
-    NEWER + "command.build.cancel": (NAME, model.BuildCancel),
-    NEWER + "command.function.deploy": (DEPLOY, model.FunctionDeploy),
-    NEWER + "command.function.promote": (NAME, model.FunctionPromote),
-    NEWER + "command.function.rollback": (NAME, model.FunctionRollback),
-    NEWER + "command.service.create": (DEPLOY, model.FunctionDeploy),
-    NEWER + "command.service.update": ({**NAME, "spec": {}}, model.FunctionDeploy),
-    NEWER + "command.service.delete": (NAME, model.ServiceDelete),
-    NEWER + "lifecycle.build.completed": ({**IDS, "image_uri": "f:1"}, model.BuildComplete),
-    NEWER + "lifecycle.build.failed": (IDS, model.BuildFailed),
-    NEWER + "lifecycle.build.timeout": (IDS, model.BuildFailed),
-    **{f"{NEWER}invoke.{how}": (CALLED, model.Invocation) for how in ("sync", "async", "scheduled", "retry")},
+    TYPE_PREFIX + "command.build.retry": (NAME, model.BuildStart),
+    TYPE_PREFIX + "command.build.cancel": (NAME, model.BuildCancel),
+    TYPE_PREFIX + "command.function.deploy": (DEPLOY, model.FunctionDeploy),
+    TYPE_PREFIX + "command.function.promote": (NAME, model.FunctionPromote),
+    TYPE_PREFIX + "command.function.rollback": (NAME, model.FunctionRollback),
+    TYPE_PREFIX + "command.service.create": (DEPLOY, model.FunctionDeploy),
+    TYPE_PREFIX + "command.service.update": ({**NAME, "spec": {}}, model.FunctionDeploy),
+    TYPE_PREFIX + "command.service.delete": (NAME, model.ServiceDelete),
+    TYPE_PREFIX + "lifecycle.build.completed": ({**IDS, "image_uri": "f:1"}, model.BuildComplete),
+    TYPE_PREFIX + "lifecycle.build.failed": (IDS, model.BuildFailed),
+    TYPE_PREFIX + "lifecycle.build.timeout": (IDS, model.BuildFailed),
+    **{
+        f"{TYPE_PREFIX}invoke.{how}": (CALLED, model.Invocation)
+        for how in ("sync", "async", "scheduled", "retry")
+    },
     PING: ({**CALLED, "payload": 1}, model.Invocation),
     JOB: (IDS, "job.start"),
     NOTICE: ({"contextId": "x", "parameters": {}}, "parser.start"),
-    LEGACY + "parser.complete": (None, "parser.complete"),
-    NEWER + "response.success": ({"result": {}}, "parser.complete"),
-    NEWER + "response.error": ({"error": {}}, "parser.failed"),
-    NEWER + "response.timeout": (IDS, "parser.failed"),
+    LEGACY_TYPE_PREFIX + "parser.complete": (None, "parser.complete"),
+    TYPE_PREFIX + "response.success": ({"result": {}}, "parser.complete"),
+    TYPE_PREFIX + "response.error": ({"error": {}}, "parser.failed"),
+    TYPE_PREFIX + "response.timeout": (IDS, "parser.failed"),
 }
 """Data of each type, and the class of its event or the kind of its notice."""
 
@@ -161,7 +168,12 @@ def test_version_conversion_preserves_meaning():
     (START, IDS, f"x/schemas/{START}/v3.0", [f"{URI} v0 or v1.0 or v2.0"]),
     *((START, IDS, one, [f"{URI} v0 or v1.0 or v2.0"]) for one in ("x/v3.0", "urn:x")),
     (JOB, IDS, f"http://x/schemas/{JOB}/v2.0", [f"does not name a known version; {URI} v1.0"]),
-    (LEGACY + "service.delete", IDS, f"http://x/schemas/{JOB}/v1.0", ["describes a different event type"]),
+    (
+        LEGACY_TYPE_PREFIX + "service.delete",
+        IDS,
+        f"http://x/schemas/{JOB}/v1.0",
+        ["describes a different event type"],
+    ),
 )
 def test_validates_data_against_its_version(kind, data, schema, told):
     messages = problems(kind, data, dataschema=schema)
@@ -170,7 +182,7 @@ def test_validates_data_against_its_version(kind, data, schema, told):
 
 def test_start_event_may_carry_the_schema_of_a_lifecycle_event():
     schema = "io.knative.lambda:/schemas/io.knative.lambda.lifecycle.function.ready/v1.0"
-    assert read(LEGACY + "parser.start", IDS, dataschema=schema).function == ACME
+    assert read(LEGACY_TYPE_PREFIX + "parser.start", IDS, dataschema=schema).function == ACME
 
 
 def test_error_list_is_deduplicated_and_bounded():
@@ -189,9 +201,9 @@ def test_error_list_is_deduplicated_and_bounded():
 
 # The fields of build, rollback, invocation and run events.
 
-FAILED, TIMEOUT = LEGACY + "build.failed", NEWER + "lifecycle.build.timeout"
-CANCEL, ROLLBACK = NEWER + "command.build.cancel", NEWER + "command.function.rollback"
-CALL, DELETE = NEWER + "invoke.sync", LEGACY + "service.delete"
+FAILED, TIMEOUT = LEGACY_TYPE_PREFIX + "build.failed", TYPE_PREFIX + "lifecycle.build.timeout"
+CANCEL, ROLLBACK = TYPE_PREFIX + "command.build.cancel", TYPE_PREFIX + "command.function.rollback"
+CALL, DELETE = TYPE_PREFIX + "invoke.sync", LEGACY_TYPE_PREFIX + "service.delete"
 NOT_NAMED = ("source_bucket", "source_prefix", "language", "runtime", "build_id", "context_id", "sequence")
 IMAGES = ("functions", "functions:1", "repo/functions:acme-greeter-01234567", "localhost:5001/a-b:x")
 IMAGES += ("localhost/f", "registry.example:443/a/b_c/d__e/f-g:T.ag_1")

@@ -66,7 +66,15 @@ LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu",
 @cases(
     ({}, {"source_bucket": "code", "source_prefix": "acme/greeter/"}),
     ({}, {"code": None, "image": "", "jobs": None}),
-    ({}, {"language": "python", "runtime": "python3.12", "said": ALL_FIELDS, "reason": "ticket 42"}),
+    (
+        {},
+        {
+            "language": "python",
+            "runtime": "python3.12",
+            "specified_fields": ALL_FIELDS,
+            "reason": "ticket 42",
+        },
+    ),
     ({"runtime": {"command": "gunicorn shop.wsgi"}}, {"handler": "web: gunicorn shop.wsgi"}),
     ({"runtime": {}}, {"language": None, "handler": ""}),
     *((handler(name), {"handler": name, "runtime": None}) for name in HANDLERS.split()),
@@ -132,7 +140,7 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"durable": {}}, {"durable": Durable()}),
     ({"durable": {"timeoutSeconds": 60}}, {"durable": Durable(timeout_seconds=60)}),
     ({"durable": {"retentionDays": 1}}, {"durable": Durable(retention_days=1)}),
-    *(({"http": said}, {"http": True}) for said in ({}, True, {"public": False})),
+    *(({"http": specified_fields}, {"http": True}) for specified_fields in ({}, True, {"public": False})),
 )
 def test_spec_sets_only_given_settings(sections, settings):
     """Compared as texts: 5.0 has to become 5."""
@@ -158,9 +166,12 @@ def test_parses_all_subscription_forms(sections, entries):
     ({"env": []}, {"env", "secrets"}),
     ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
 )
-def test_update_affects_only_given_sections(sections, said):
+def test_update_affects_only_given_sections(sections, specified_fields):
     event = parsing.read(UPDATE, data(sections))
-    assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
+    assert (event.has_source, event.specified_fields & {"durable", "http", "env", "secrets", *SIZES}) == (
+        False,
+        specified_fields,
+    )
 
 
 RESERVED_VARIABLES = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")

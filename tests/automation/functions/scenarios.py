@@ -123,21 +123,23 @@ def start(content=None, id="", sent=None, **fields):
 
 def code(content, **fields):
     """What `kn-lambda deploy` sends."""
-    return factories.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
+    return factories.deploy("", source_prefix=content, **{"specified_fields": frozenset(), **fields})
 
 
 def image(name=OTHER, **fields):
     """An image that was built elsewhere; the settings stay, unless others are given."""
     return factories.deploy(
-        "", image=name, **fields, **({} if "configuration" in fields else {"said": set()})
+        "", image=name, **fields, **({} if "configuration" in fields else {"specified_fields": set()})
     )
 
 
 def configure(reason="", **settings):
     """An update of these settings alone."""
-    said = frozenset({*settings, *(["secrets"] if "env" in settings else [])})
+    specified_fields = frozenset({*settings, *(["secrets"] if "env" in settings else [])})
     configuration = Configuration(**settings)
-    return factories.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
+    return factories.deploy(
+        "", has_source=False, configuration=configuration, specified_fields=specified_fields, reason=reason
+    )
 
 
 def promote(percent=100):

@@ -243,7 +243,7 @@ BENS_RETRY, MIAS_NAME = by("ben", start(retry=True)), by("mia", factories.name("
     the_builds_event=(NEW.after(ADAS, BUILT), [("ada", None, "a1b2c3d")]),
     retried=(NEW.after(ADAS, failed(), BENS_RETRY, BUILT), [("ben", None, "a1b2c3d")]),
     replaced=(NEW.after(ADAS, start("v2"), BUILT), [NOBODY]),
-    approved=(NEW.after(by("mia", ADAS), parked_by="ada").after(BUILT), [("ada", "mia", "a1b2c3d")]),
+    approved=(NEW.after(by("mia", ADAS), requested_by="ada").after(BUILT), [("ada", "mia", "a1b2c3d")]),
     rollback=(GROWN.after(by("ben", rollback("1"))), [("ben", None, None), NOBODY]),
     settings=(GROWN.after(MIAS_NAME), [("mia", None, None), NOBODY]),
 )

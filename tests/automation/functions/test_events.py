@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from automation.events.job_limits import JobLimits
 from automation.events.parser import ACCEPTED_TYPES, parse, parse_custom_event
-from automation.events.types import LEGACY, NEWER, PING
+from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX
 from automation.functions import replies
 from automation.functions.commands import RemoveStack
 from automation.functions.inputs import TombstoneExpired
@@ -224,13 +224,17 @@ def test_events_converge_in_any_order(history, data):
 
 # Permissions and replies.
 
-RETRY, JOB, DELETE = NEWER + "command.build.retry", LEGACY + "job.start", NEWER + "command.service.delete"
-OPERATORS_SEND = {RETRY, NEWER + "command.build.cancel"}
+RETRY, JOB, DELETE = (
+    TYPE_PREFIX + "command.build.retry",
+    LEGACY_TYPE_PREFIX + "job.start",
+    TYPE_PREFIX + "command.service.delete",
+)
+OPERATORS_SEND = {RETRY, TYPE_PREFIX + "command.build.cancel"}
 OPERATORS_SEND_AGAIN = {
-    *(LEGACY + name for name in ("build.failed", "job.start", "parser.start", "parser.complete")),
-    *(NEWER + f"lifecycle.build.{name}" for name in ("failed", "timeout")),
-    *(NEWER + f"invoke.{name}" for name in ("sync", "async", "scheduled", "retry")),
-    *(NEWER + f"response.{name}" for name in ("success", "error", "timeout")),
+    *(LEGACY_TYPE_PREFIX + name for name in ("build.failed", "job.start", "parser.start", "parser.complete")),
+    *(TYPE_PREFIX + f"lifecycle.build.{name}" for name in ("failed", "timeout")),
+    *(TYPE_PREFIX + f"invoke.{name}" for name in ("sync", "async", "scheduled", "retry")),
+    *(TYPE_PREFIX + f"response.{name}" for name in ("success", "error", "timeout")),
     *OPERATORS_SEND,
     PING,
 }

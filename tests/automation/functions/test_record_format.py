@@ -5,7 +5,7 @@ from dataclasses import fields, is_dataclass
 from pathlib import Path
 from typing import get_args, get_type_hints
 
-from automation.functions.state import FunctionState
+from automation.functions.state import STORED_AS, FunctionState
 from tests.automation.functions.test_record import FREE_FORM_FIELDS, FULL, written
 
 PINNED = Path(__file__).with_name("record_format.txt")
@@ -18,8 +18,9 @@ def stored_names(annotation, path):
     if is_dataclass(annotation):
         hints = get_type_hints(annotation)
         for field in fields(annotation):
-            yield f"{path}.{field.name}"
-            yield from stored_names(hints[field.name], f"{path}.{field.name}")
+            field_path = f"{path}.{field.metadata.get(STORED_AS, field.name)}"
+            yield field_path
+            yield from stored_names(hints[field.name], field_path)
     elif isinstance(annotation, enum.EnumMeta):
         yield from (f"{path} = {member.value}" for member in annotation)
 

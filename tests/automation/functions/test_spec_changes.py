@@ -27,11 +27,13 @@ TESTED = replace(configure(env=(("A", "1"),), min_scale=1), tries=True)
 
 
 def with_settings(content, tries=False, **settings):
-    return code(content, configuration=Configuration(**settings), said=frozenset(settings), tries=tries)
+    return code(
+        content, configuration=Configuration(**settings), specified_fields=frozenset(settings), tries=tries
+    )
 
 
 def promote_test(function):
-    return replace(promote(), trial=function.state.trial.id)
+    return replace(promote(), replay_test=function.state.replay_test.id)
 
 
 ATTEMPT = with_settings("v2", max_scale=3)

@@ -52,7 +52,7 @@ ROLLED_BACK = Function().after(scenarios.runs("v1"), scenarios.breaks("v2"), rea
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
 EXPOSURE = Exposure(image=healthy_state().deployment.image, found_at=NOW, findings=(CVE, CVE))
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
-PARKED, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
+PENDING_APPROVAL, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
 SYNTAX = 'parser cannot be imported: File "/app/code/a/b.py", line 3\n  if x\n     ^\nSyntaxError: no colon'
 BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
 
@@ -138,7 +138,12 @@ FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
         f"{ROLLED_BACK_MESSAGE}: {'x' * 200}…",
         f"logs {F}",
     ),
-    (HEALTHY | PARKED, "ready", "a change by Ben is pending approval: gains a Secret", "approve p1"),
+    (
+        HEALTHY | PENDING_APPROVAL,
+        "ready",
+        "a change by Ben is pending approval: gains a Secret",
+        "approve p1",
+    ),
     (HEALTHY | DRIFT, "ready", "the function's Kubernetes objects have drifted", f"diff {F} --drift"),
     (EXPOSED, "ready", f"the image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
     (DELETED, "deleted", "the function can be restored", f"rollback {F} 3"),
@@ -149,7 +154,7 @@ def test_status_has_worst_condition_and_remedy(found, state, line, command):
 
 
 def test_conditions_are_sorted_by_severity():
-    status = status_of(UNBUILT | PARKED | DRIFT, failed(run()))
+    status = status_of(UNBUILT | PENDING_APPROVAL | DRIFT, failed(run()))
     reasons = ["CallsFailed", "BuildFailed", "ApprovalNeeded", "Drifted"]
     assert ([condition.reason for condition in status.conditions], status.why) == (reasons, "no PIL")
 
@@ -262,8 +267,8 @@ def test_describes_revision_author_and_action():
     ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from key api of Secret shop"}),
     ({"rollout": IN_STEPS}, {"Rollout": "5%, 100% of traffic, advancing every 9 s"}),
 )
-def test_describes_non_default_settings(configuration, said):
-    assert dict(describe_settings(configuration)) == said
+def test_describes_non_default_settings(configuration, reported):
+    assert dict(describe_settings(configuration)) == reported
 
 
 @cases(

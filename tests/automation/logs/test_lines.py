@@ -111,8 +111,8 @@ def test_attributes_lines_to_finished_invocation(lines, by_event, by_correlation
     *({"cloudevent": event} for event in ("e-1", None)),
     *({"timestamp": time} for time in (5, "0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999Z")),
 )
-def test_tolerates_forged_runtime_lines(said):
-    forged = line(5, json.dumps(json.loads(END.text) | said))
+def test_tolerates_forged_runtime_lines(reported):
+    forged = line(5, json.dumps(json.loads(END.text) | reported))
     lines = [line(4.9, json.dumps({"invocation": "x"})), forged, failed(6)]
     assert (lines[-1] in of_event(*lines), forged in correlated(lines, "c-1")) == (True, True)
     assert [entry.kind for entry in calls().feed(lines)] == ["failed"]

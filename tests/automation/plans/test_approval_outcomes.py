@@ -38,8 +38,8 @@ def gated(make_world):
     world.reconfigure(function_log_level="debug")
     world.clock.forward(minutes=5)
     world.before, world.deletion = dict(world.cluster.objects), world.delete("d1", world.clock.now)
-    world.parked = world.do(by("ann", world.deletion))
-    world.approval_instructions = approving(world.deletion, world.parked)
+    world.pending_approval = world.do(by("ann", world.deletion))
+    world.approval_instructions = approving(world.deletion, world.pending_approval)
     return world
 
 
@@ -69,17 +69,31 @@ def test_rule_errors_are_reported_together(text, problems):
 
 
 def test_gated_event_is_pending_until_rejected(gated, caplog):
-    parked, shown = gated.parked, gated.describe()["parked"]
-    assert (parked.status, parked.kind, parked.fields["gates"]) == ("parked", "plan", ["no-deleting"])
-    assert (parked.fields["changes"], shown["event_id"], shown["parked_by"]) == ({"delete": 5}, "d1", "ann")
-    assert (shown["plan_id"], shown["expires_at"]) == (parked.fields["plan_id"], parked.fields["expires_at"])
+    pending_approval, shown = gated.pending_approval, gated.describe()["parked"]
+    assert (pending_approval.status, pending_approval.kind, pending_approval.fields["gates"]) == (
+        "parked",
+        "plan",
+        ["no-deleting"],
+    )
+    assert (pending_approval.fields["changes"], shown["event_id"], shown["parked_by"]) == (
+        {"delete": 5},
+        "d1",
+        "ann",
+    )
+    assert (shown["plan_id"], shown["expires_at"]) == (
+        pending_approval.fields["plan_id"],
+        pending_approval.fields["expires_at"],
+    )
     gated.clock.forward(minutes=5)
     gated.objects.put = raise_unavailable  # a failure to index the plan must not fail the event
     again = gated.do(gated.deletion)
     assert "failed to index a pending plan" in caplog.text
-    assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
-    assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
-    assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
+    assert (again.message, again.fields | {"steps": 0}) == (
+        pending_approval.message,
+        pending_approval.fields | {"steps": 0},
+    )
+    assert sorted(map(str, again.fields["steps"])) == sorted(map(str, pending_approval.fields["steps"]))
+    assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in pending_approval.message
     assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
     assert gated.parts.planner.reject(gated.function, shown["plan_id"], ApprovalOutcome())
     assert (outcomes(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
@@ -88,10 +102,12 @@ def test_gated_event_is_pending_until_rejected(gated, caplog):
 def test_pending_plan_emits_one_alert(gated):
     config = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
     after = gated.recorded
-    change = StateChange(before=replace(after, parked=None), after=after, event=gated.deletion, now=NOW)
+    change = StateChange(
+        before=replace(after, pending_approval=None), after=after, event=gated.deletion, now=NOW
+    )
     (alert,) = outbox_events(change, config)
     assert alert.type == "io.knative.lambda.notification.alert.warning"
-    assert alert.data["annotations"]["planId"] == after.parked.plan_id
+    assert alert.data["annotations"]["planId"] == after.pending_approval.plan_id
     assert (alert.data["startsAt"][11:16], alert.data["endsAt"][11:16]) == ("12:05", "13:05")
     assert outbox_events(replace(change, before=after), config) == ()
 
@@ -130,7 +146,11 @@ def test_dry_run_does_not_bypass_gate(make_world):
     ("d1", {"steps": ()}),
 )
 def test_legacy_plan_approves_only_its_event(id, other, gated):
-    gated.record(parked=replace(gated.recorded.parked, base_version="7", plan_id=EARLIER_ID, **other))
+    gated.record(
+        pending_approval=replace(
+            gated.recorded.pending_approval, base_version="7", plan_id=EARLIER_ID, **other
+        )
+    )
     with expect_error("…" if other or id != "d1" else "", PlanOutdated):
         assert gated.do(with_meta(gated.deletion, id=id, plan_id=EARLIER_ID)).status == "deleted"
 
@@ -138,7 +158,7 @@ def test_legacy_plan_approves_only_its_event(id, other, gated):
 def test_only_later_event_supersedes_pending_plan(gated):
     assert gated.do(gated.delete("older", gated.clock.ago(minutes=1))).status == "skipped"
     assert gated.describe()["parked"]["event_id"] == "d1"
-    gated.parts.plans.store_event(plan := gated.parked.fields["plan_id"], b"{}")
+    gated.parts.plans.store_event(plan := gated.pending_approval.fields["plan_id"], b"{}")
     gated.clock.forward(minutes=1)
     assert "that was pending approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
     ((status, reason),) = outcomes(gated)
@@ -152,12 +172,12 @@ def test_other_event_outdates_plan(other, make_world):
     world = make_world(gates=GateSettings(rules=DELETING))
     world.roll_out()
     started, deletion = world.start(force=True), world.delete("d1")
-    parked = world.do(deletion)
+    pending_approval = world.do(deletion)
     result = world.build_complete(started, image_digest=OTHER_DIGEST)
     world.do(result if other == "a result" else world.function_deploy(code={"parser.py": CODE + b"#"}))
     assert (world.describe()["parked"]["event_id"], world.describe()["parked"]["outdated"]) == ("d1", True)
     with pytest.raises(PlanOutdated):
-        world.do(approving(deletion, parked))
+        world.do(approving(deletion, pending_approval))
     assert world.do(approving(deletion, world.do(deletion))).status == "deleted"
 
 
@@ -173,16 +193,16 @@ def test_pending_build_survives_sweeps_and_upgrades(make_world, monkeypatch):
     world = make_world(gates=BUILDING)
     world.start("e1")
     world.put(CODE + b"# newer\n")
-    parked = world.start("e2")
-    assert (parked.status, outcomes(world, "e1")[0][0], world.cleanup.run_once()) == (
+    pending_approval = world.start("e2")
+    assert (pending_approval.status, outcomes(world, "e1")[0][0], world.cleanup.run_once()) == (
         "parked",
         "superseded",
         0,
     )
-    assert "that was pending approval (plan-" in parked.fields["notes"][0]
+    assert "that was pending approval (plan-" in pending_approval.fields["notes"][0]
     monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
     world.reconfigure(function_log_level="debug")
-    assert world.do(approving(world.build_start("e2"), parked)).status == "started"
+    assert world.do(approving(world.build_start("e2"), pending_approval)).status == "started"
 
 
 async def test_deletion_that_stops_runs_needs_approval(make_world):

@@ -28,25 +28,32 @@ def world(make_world):
 
 
 def scale(world, max_scale=50, **fields):
-    defaults = {"configuration": Configuration(max_scale=max_scale), "said": {"max_scale"}, "handler": None}
+    defaults = {
+        "configuration": Configuration(max_scale=max_scale),
+        "specified_fields": {"max_scale"},
+        "handler": None,
+    }
     return world.function_deploy(**defaults | fields)
 
 
 @pytest.fixture
 def started(world):
     """The build of a costly deployment that was held before it began, and approved."""
-    parked = world.do(event := scale(world))
-    assert parked.fields["gates"] == ["expensive"]
-    assert parked.fields["demand"]["after"]["monthly_usd"] == 168.36
+    pending_approval = world.do(event := scale(world))
+    assert pending_approval.fields["gates"] == ["expensive"]
+    assert pending_approval.fields["demand"]["after"]["monthly_usd"] == 168.36
     assert world.latest_build().status == "succeeded"
-    return world.do(approving(event, parked))
+    return world.do(approving(event, pending_approval))
 
 
 def test_approval_covers_build_retry_and_rollout(world, started):
     world.fail_build(started)
     assert world.do(scale(world, code={"parser.py": CODE + b"#"})).status == "parked"
     again = world.start(retry=True)
-    assert world.do(scale(world, has_source=False, said=set(), handler="parser.other")).status == "parked"
+    assert (
+        world.do(scale(world, has_source=False, specified_fields=set(), handler="parser.other")).status
+        == "parked"
+    )
     assert world.complete(again, image_digest=OTHER_DIGEST).status == "service_created"
     assert (world.recorded.deployment.configuration.max_scale, world.recorded.approved) == (50, "")
 
@@ -62,7 +69,9 @@ def test_approval_excludes_other_settings(world, started):
 def test_legacy_approval_covers_only_build(world):
     world.do(event := scale(world))
     steps = {"changes": {"replace": 1}, "steps": ("replace kubernetes:batch/v1:Job build-job",)}
-    world.record(parked=replace(world.recorded.parked, base_version="7", plan_id="plan-0", **steps))
+    world.record(
+        pending_approval=replace(world.recorded.pending_approval, base_version="7", plan_id="plan-0", **steps)
+    )
     assert world.complete(world.do(with_meta(event, plan_id="plan-0"))).status == "parked"
 
 
@@ -111,10 +120,12 @@ def test_tag_approval_is_pinned_to_digest(world):
 
 
 def test_job_cost_needs_approval(world):
-    parked = world.do(jobs := scale(world, 10, has_source=False, jobs=JobLimits(cpu="4")))
-    demand = parked.fields["demand"]
-    assert parked.fields["gates"] == ["expensive"]
+    pending_approval = world.do(jobs := scale(world, 10, has_source=False, jobs=JobLimits(cpu="4")))
+    demand = pending_approval.fields["demand"]
+    assert pending_approval.fields["gates"] == ["expensive"]
     assert demand["after"]["cores"] - demand["before"]["cores"] == 40
-    assert "Jobs cost at most $1215.45 per month, if 10 run continuously" in str(parked.fields["summary"])
-    world.do(approving(jobs, parked))
+    assert "Jobs cost at most $1215.45 per month, if 10 run continuously" in str(
+        pending_approval.fields["summary"]
+    )
+    world.do(approving(jobs, pending_approval))
     assert (world.recorded.jobs, world.do(world.delete()).status) == (JobLimits(cpu="4"), "deleted")

@@ -31,7 +31,7 @@ def test_failure_is_recorded(world, started):
 
     world.do(failure)
 
-    assert (world.latest_build().status, world.recorded.parked) == ("failed", None)
+    assert (world.latest_build().status, world.recorded.pending_approval) == ("failed", None)
     assert "Job" not in world.cluster.kinds()
 
 
@@ -41,7 +41,7 @@ def test_lost_build_is_recorded(world, started):
 
     world.cleanup.run_once()
 
-    assert (world.latest_build().reason, world.recorded.parked) == ("lost", None)
+    assert (world.latest_build().reason, world.recorded.pending_approval) == ("lost", None)
 
 
 def test_image_that_the_scan_policy_rejects_is_recorded(world, started):
@@ -49,7 +49,7 @@ def test_image_that_the_scan_policy_rejects_is_recorded(world, started):
 
     world.complete(started, image_digest=OTHER_DIGEST, scan=Scan(status="complete", counts={"CRITICAL": 1}))
 
-    assert (world.latest_build().status, world.recorded.parked) == ("failed", None)
+    assert (world.latest_build().status, world.recorded.pending_approval) == ("failed", None)
 
 
 def test_fallback_to_a_full_build_is_not_held_but_its_image_is(world, started):
@@ -57,7 +57,7 @@ def test_fallback_to_a_full_build_is_not_held_but_its_image_is(world, started):
 
     world.fail_build(started)
 
-    assert (world.latest_build().status, world.recorded.reuse, world.recorded.parked) == (
+    assert (world.latest_build().status, world.recorded.reuse, world.recorded.pending_approval) == (
         "running",
         None,
         None,
@@ -74,8 +74,11 @@ def test_failure_opens_no_way_to_deploy(world, started):
 
 
 def test_failure_leaves_another_change_pending(world, started):
-    parked = world.do(world.delete())
+    pending_approval = world.do(world.delete())
 
     world.fail_build(started)
 
-    assert (world.recorded.parked.plan_id, world.recorded.deleted_at) == (parked.fields["plan_id"], None)
+    assert (world.recorded.pending_approval.plan_id, world.recorded.deleted_at) == (
+        pending_approval.fields["plan_id"],
+        None,
+    )

@@ -7,7 +7,7 @@ import pytest
 
 from automation.events.configuration import Configuration, Durable
 from automation.events.parser import parse
-from automation.functions.inputs import TrialEnded
+from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
 from components.manifests.invocation_history import HistorySettings
 from components.settings.approval_rules import GateSettings
@@ -18,8 +18,12 @@ SOURCE = "global/parser/p1/"
 GATE = GateSettings(rules=json.dumps([{"name": "answers", "when": {"calls_differ_above": 0}}]))
 FAILS, PASSES = (Verdict(groups=group_findings([(kind, "")])) for kind in ("fails", "same"))
 GOOD, BAD = (Configuration(env=(("RATE", rate),)) for rate in ("19", "0"))
-ENV = {"said": frozenset({"env", "secrets"})}
-SCALING = {"has_source": False, "configuration": Configuration(max_scale=5), "said": frozenset({"max_scale"})}
+ENV = {"specified_fields": frozenset({"env", "secrets"})}
+SCALING = {
+    "has_source": False,
+    "configuration": Configuration(max_scale=5),
+    "specified_fields": frozenset({"max_scale"}),
+}
 
 
 @pytest.fixture
@@ -31,7 +35,7 @@ def running(world):
 
 def end_test(world, verdict):
     world.automation.process_observation(
-        world.function, TrialEnded(id=world.recorded.trial.id, verdict=verdict)
+        world.function, ReplayTestEnded(id=world.recorded.replay_test.id, verdict=verdict)
     )
 
 
@@ -62,7 +66,7 @@ def hold_as_0_2_0(world):
 @cases(
     scaling=lambda world: world.specify(**SCALING),
     build=lambda world: world.complete(world.start(force=True)),
-    image=lambda world: world.specify(image=OTHER_IMAGE, said=frozenset()),
+    image=lambda world: world.specify(image=OTHER_IMAGE, specified_fields=frozenset()),
 )
 def test_failed_settings_never_go_live(change, hold, running):
     hold(running)
@@ -80,7 +84,7 @@ def test_passed_settings_persist(hold, running):
 
 
 def test_next_build_ignores_failed_handler(running):
-    running.specify(has_source=False, said=frozenset(), handler="parser.broken", tries=True)
+    running.specify(has_source=False, specified_fields=frozenset(), handler="parser.broken", tries=True)
     end_test(running, FAILS)
     running.complete(running.start())
     assert variables(running)["HANDLER"] == "parser.handler"
@@ -150,11 +154,11 @@ def gated(world):
         "a new mask deletes the data",
     ),
     (
-        {"code": WEB_APP, "language": "python", "handler": "", "said": frozenset()},
+        {"code": WEB_APP, "language": "python", "handler": "", "specified_fields": frozenset()},
         "replay tests do not support web functions",
     ),
     (
-        {"code": {"Dockerfile": b"FROM scratch\n"}, "handler": "", "said": frozenset()},
+        {"code": {"Dockerfile": b"FROM scratch\n"}, "handler": "", "specified_fields": frozenset()},
         "replay tests do not support custom servers",
     ),
 )
@@ -191,7 +195,7 @@ def test_already_untestable_function_passes_gate(world):
     world.specify(image=IMAGE, configuration=Configuration(http=True))
     world.ready()
     world.reconfigure(gates=GATE)
-    assert world.specify(image=OTHER_IMAGE, said=frozenset()).status == "service_created"
+    assert world.specify(image=OTHER_IMAGE, specified_fields=frozenset()).status == "service_created"
 
 
 def test_removing_a_mask_needs_no_approval(gated):

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration
 from automation.functions.pod_status import last_container_exit
 from automation.functions.program import function_args
 from automation.logs.sources import sends_records
-from components.manifests import job_run, trial
+from components.manifests import job_run, replay_test
 from components.manifests.containers import plain_values
 from components.manifests.function import knative_service
 from components.manifests.invocation_records import PATH, VARIABLE
@@ -53,7 +53,9 @@ def test_built_image_sends_records_as_a_service_and_as_a_job(world):
 
 
 def test_replay_test_sends_no_records(world):
-    job = trial.job(trial.TrialArgs(name="n", old=args_of(world), new=args_of(world), monitor_image="m"))
+    job = replay_test.job(
+        replay_test.ReplayTestArgs(name="n", old=args_of(world), new=args_of(world), monitor_image="m")
+    )
 
     containers = job["spec"]["template"]["spec"]["containers"]
     assert [plain_values(container)[VARIABLE] for container in containers[:3]] == [""] * 3

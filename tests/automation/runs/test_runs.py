@@ -139,7 +139,7 @@ def test_failure_has_event_error_and_lines(lines, own):
 
 
 @cases(
-    alike=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_SIMILAR_FAILURES]),
+    similar=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_SIMILAR_FAILURES]),
     of_two_kinds=([failed(n, str(n), f"Error{n // 4}: no") for n in range(5)], [0, 0, 1, 0]),
     too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED_FAILURES + 5)], [*[0] * 19, 5]),
     tried_again_and_again=([failed(n, str(n % 12)) for n in range(48)], [0, 0, 12]),

@@ -3,13 +3,13 @@
 import datetime
 
 from automation.events.model import FunctionId
-from automation.events.types import NEWER
+from automation.events.types import TYPE_PREFIX
 from automation.runs.record import SUCCEEDED, Entry, Run, TriggeringEvent
 from automation.runs.trace_tree import build_tree
 from tests.automation.factories import NOW
 from tests.automation.tables import cases
 
-SYNC = {"type": f"{NEWER}invoke.sync"}
+SYNC = {"type": f"{TYPE_PREFIX}invoke.sync"}
 
 
 def run(name, start, event, cause="", sender="", *, ms=10, source="shop", type="paid"):

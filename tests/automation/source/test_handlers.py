@@ -37,9 +37,9 @@ def test_detects_handler_file(paths, language):
     "eslint.config.js .eslintrc.js jest.config.ts types.d.ts app.test.js app.spec.ts",
     "Gruntfile.js vite.config.mts app_test.go",
 )
-def test_ignores_test_and_tool_files(beside):
+def test_ignores_test_and_tool_files(baseline_revision):
     entries = ["app.py", "app.js", "app.ts", "app.go"]
-    assert [detect([entry, *beside.split()]).entry for entry in entries] == entries
+    assert [detect([entry, *baseline_revision.split()]).entry for entry in entries] == entries
 
 
 @cases(

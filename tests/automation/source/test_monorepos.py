@@ -48,9 +48,9 @@ def test_installs_from_nearest_manifest_or_workspace(files, steps):
 
 
 @cases("", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)")
-def test_funcfolder_must_be_uploaded_directory(said):
+def test_funcfolder_must_be_uploaded_directory(reported):
     with expect_error("must be an uploaded directory"):
-        context({".funcfolder": said, "orders/main.py": "", "a b/main.py": "", "$(ls)/main.py": ""})
+        context({".funcfolder": reported, "orders/main.py": "", "a b/main.py": "", "$(ls)/main.py": ""})
 
 
 def package(specifier, text="require('@shop/prices/tea')", file="index.js", group="dependencies"):

@@ -169,7 +169,7 @@ def test_rejects_invalid_value(row):
 
 
 @pytest.mark.parametrize(
-    ("said", "named"),
+    ("reported", "named"),
     [
         ("environment=x subscriberUri=y quotaPods=z colour=a", "colour environment subscriberUri quotaPods"),
         (
@@ -183,8 +183,8 @@ def test_rejects_invalid_value(row):
         ("environment=x quotaRequestsCores=9 quotaLimitsCores=8", "environment quotaRequestsCores"),
     ],
 )
-def test_reports_all_errors_at_once(said, named):
-    errors = problems(**dict(each.split("=") for each in said.split()))
+def test_reports_all_errors_at_once(reported, named):
+    errors = problems(**dict(each.split("=") for each in reported.split()))
     assert [
         problem.removeprefix("unknown key ").split()[0].rstrip(";") for problem in errors
     ] == named.split()

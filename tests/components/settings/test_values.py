@@ -126,7 +126,7 @@ def test_scan_defaults_follow_allowed_registries(keys, image, of_builds):
 
 
 @pytest.mark.parametrize(
-    ("said", "place"),
+    ("reported", "place"),
     [
         ("postgres.data.svc:25", {"service": ("data", "postgres")}),
         ("postgres.data.svc.cluster.local:25", {"service": ("data", "postgres")}),
@@ -137,8 +137,8 @@ def test_scan_defaults_follow_allowed_registries(keys, image, of_builds):
         ({"to": "::/0:25", "allFunctions": True}, {"network": "::/0", "all_functions": True}),
     ],
 )
-def test_parses_service_and_network_connections(said, place):
-    places = parse(functionConnections=json.dumps({"one": said})).functions.places
+def test_parses_service_and_network_connections(reported, place):
+    places = parse(functionConnections=json.dumps({"one": reported})).functions.places
     assert places == (Connection(name="one", port=25, **place),)
 
 

@@ -96,7 +96,7 @@ def test_code_only_image_equals_full_build(shared_builder, tmp_path, name):
         folder = extract(new.archive, tmp_path / "new")
         dockerfile, built = (folder / "Dockerfile").read_text(), builder.build_image(folder, "--cache")
         assert invoke_image(built, project.data) == project.answer
-        assert old.below_code == new.below_code != ""
+        assert old.base_layers_hash == new.base_layers_hash != ""
 
         program = (
             compile_program(new.archive, builder, tmp_path) if go.parse_compilation(dockerfile) else None
@@ -121,4 +121,4 @@ def test_code_only_image_equals_full_build(shared_builder, tmp_path, name):
 def test_editable_package_forces_full_build(shared_builder, name):
     assembled = assemble(shared_builder, ALL[name].files)
     assembled.archive.close()
-    assert assembled.below_code == ""
+    assert assembled.base_layers_hash == ""

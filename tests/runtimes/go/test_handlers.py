@@ -51,10 +51,10 @@ def test_passes_non_json_data_unchanged(taking, takes, event, of_bytes, of_text)
 
 @pytest.mark.parametrize("event", ["data", "mixed"])
 def test_event_shaped_types_get_whole_event(taking, event):
-    alike = {"source": "shop", "type": "order", "data": "tea"}
-    results = [taking("event", event).send(data).result for data in ("tea", {"type": "green"}, alike)]
-    assert results == ["tea", {"type": "green"}, "tea" if event == "data" else alike]
-    assert taking("sdk", event).send(alike).result == "network.notifi.acme"
+    similar = {"source": "shop", "type": "order", "data": "tea"}
+    results = [taking("event", event).send(data).result for data in ("tea", {"type": "green"}, similar)]
+    assert results == ["tea", {"type": "green"}, "tea" if event == "data" else similar]
+    assert taking("sdk", event).send(similar).result == "network.notifi.acme"
 
 
 def test_decode_error_or_panic_fails_only_invocation(taking):

@@ -13,7 +13,7 @@ FIRST = "installing dependencies from requirements.txt; ignoring Pipfile"
 
 
 @pytest.mark.parametrize(
-    ("named", "project", "said"),
+    ("named", "project", "reported"),
     [
         ("requirements.txt,Pipfile", "", f"{FIRST}\n--requirement requirements.txt"),
         ("pyproject.toml", 'dependencies = ["tea>=1", "cup"]', "tea>=1 cup"),
@@ -21,11 +21,11 @@ FIRST = "installing dependencies from requirements.txt; ignoring Pipfile"
         (".", "", "--no-deps --editable ."),
     ],
 )
-def test_installs_from_first_dependency_file(tmp_path, named, project, said):
+def test_installs_from_first_dependency_file(tmp_path, named, project, reported):
     add_wrapper("python", tmp_path)
     code = write(tmp_path / "code", {"pyproject.toml": f"[project]\n{project}"})
     command = [sys.executable, tmp_path / "wrapper/install_packages.py", named, *ECHOING_PIP]
-    assert subprocess.check_output(command, cwd=code, text=True) == f"{said}\n"
+    assert subprocess.check_output(command, cwd=code, text=True) == f"{reported}\n"
 
 
 CURRENT_VERSION = f"{sys.version_info[0]}.{sys.version_info[1]}"

@@ -9,13 +9,15 @@ from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from service.console.starter_code import load_starter
 from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text
-from tests.service.messages import DELETE, NEWER
+from tests.service.messages import DELETE, TYPE_PREFIX
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
 from tests.service.shop_harness import SUBSCRIBERS, set_function_response
 
 pytestmark = pytest.mark.virtual_clock
 
-DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
+DEPLOY, PROMOTE, ROLLBACK = (
+    f"{TYPE_PREFIX}command.function.{name}" for name in ("deploy", "promote", "rollback")
+)
 HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"
 EDITOR = f"{HELLO}/code"
 
@@ -52,7 +54,7 @@ async def test_change_applies_once_and_outdates_other_plans(author, hello):
 
 async def test_reports_noop_or_invalid_change(author):
     for type, data, status, expected in [
-        (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
+        (f"{TYPE_PREFIX}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
         (PROMOTE, "{}", 200, "No changes: revision 1 of acme/hello will receive all"),
         (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
         (DELETE, "{", 400, "data: malformed JSON"),
@@ -69,7 +71,7 @@ async def test_operate_permission_allows_only_rebuild(author, hello):
     hello.write_tokens("name=ann rights=operate")
 
     assert not any([offer in (await author.get(path)).text for path, offer in offers.items()])
-    retry = f"{NEWER}command.build.retry"
+    retry = f"{TYPE_PREFIX}command.build.retry"
     for rejected in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
         assert_shows(rejected, "this token lacks the deploy permission", status=403)
     done = await confirm(author, await plan(author, retry, '{"force": true}'))
@@ -118,16 +120,16 @@ async def test_shows_and_rejects_pending_plan(ann, world):
 async def test_other_user_approves_by_id_prefix(ann, world):
     world.select_function("acme/hello", OTHER_CODE)
     await world.deploy(OTHER_DIGEST)
-    parked = await confirm(ann, await plan(ann, DELETE))
-    assert_shows(parked, "another user must approve it")
-    assert "Approve" not in page_text(parked)
-    assert (await ann.post(f"{parked.url.path}/approve")).status_code == 403
+    pending_approval = await confirm(ann, await plan(ann, DELETE))
+    assert_shows(pending_approval, "another user must approve it")
+    assert "Approve" not in page_text(pending_approval)
+    assert (await ann.post(f"{pending_approval.url.path}/approve")).status_code == 403
 
     world.write_tokens("name=bob rights=approve")
 
-    assert "Approve" in page_text(await ann.get(parked.url.path))
+    assert "Approve" in page_text(await ann.get(pending_approval.url.path))
     for id, name, phase in [
-        (parked.url.path.removeprefix("/console/plans/")[:13], "acme/hello", "deleted"),
+        (pending_approval.url.path.removeprefix("/console/plans/")[:13], "acme/hello", "deleted"),
         (world.plan_id[5:10], "globex/reports", "updating"),
         (world.plan_id[5:11], "globex/reports", "deleted"),
     ]:
@@ -238,7 +240,7 @@ async def test_invoke_form_keeps_payload(author, hello):
     )
     assert re.search(r"Response after [\d.]+ ms", page_text(page))
     ((_, event, _),) = hello.functions.called
-    assert (event["type"], event["data"]["payload"]) == (f"{NEWER}invoke.sync", {"a": 1})
+    assert (event["type"], event["data"]["payload"]) == (f"{TYPE_PREFIX}invoke.sync", {"a": 1})
 
     set_function_response(
         hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"}
@@ -255,7 +257,7 @@ async def test_only_accepted_types_have_forms(author):
     assert (sorted(types), types[0]) == (sorted(ACCEPTED_TYPES), DEPLOY)
     for type in types:
         assert f'name="type" value="{type}"' in (await author.get(EVENTS, params={"type": type})).text
-    for type in ("a.b", f"{NEWER}lifecycle.function.ready"):
+    for type in ("a.b", f"{TYPE_PREFIX}lifecycle.function.ready"):
         assert await author.status(f"{EVENTS}?type={type}") == 404
 
 

@@ -62,10 +62,12 @@ async def test_run_without_event_cannot_be_retried(mia, shopping):
     ("Retry all", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
     ("Retry all 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
 )
-async def test_retry_all_requires_confirmation(link, said, sent, mia, shopping):
+async def test_retry_all_requires_confirmation(link, reported, sent, mia, shopping):
     shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
     prompt = await follow(mia, PAGE, link)
-    assert_shows(prompt, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", said)
+    assert_shows(
+        prompt, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", reported
+    )
     shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the prompt
     set_function_response(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
 

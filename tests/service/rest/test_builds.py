@@ -15,7 +15,7 @@ from service.rest.logs import STALLED_SECONDS
 from tests.automation.conftest import DIGEST
 from tests.automation.memory_stores import MemoryStream
 from tests.service.clients import error_text, sent_events
-from tests.service.messages import NEWER
+from tests.service.messages import TYPE_PREFIX
 from tests.service.rest_harness import TOKEN, client_of
 from tests.waiting import eventually_async
 
@@ -83,7 +83,10 @@ async def test_cancel_is_idempotent_and_removes_job(world, client):
     assert "cancelled" in (first.json().get("status"), second.json().get("status"))
     assert ((await client.json(path))["reason"], world.cluster.kinds()) == ("cancelled", [])
     assert error_text(await client.post(f"{path}/cancel"), 409)
-    handled, cancel = (await client.json("/functions/tp1/p1"))["events"][0], f"{NEWER}command.build.cancel"
+    handled, cancel = (
+        (await client.json("/functions/tp1/p1"))["events"][0],
+        f"{TYPE_PREFIX}command.build.cancel",
+    )
     assert (handled["type"], handled["source"]) == (cancel, "io.knative.lambda/builder/knative-lambda-local")
     assert client.metric("cloudevents_received_total", mode="binary", type=cancel) in (1, 2)
 

@@ -11,7 +11,7 @@ import pytest
 from components.settings.builds import BuildSettings
 from tests.automation.tables import cases
 from tests.service.clients import error_text
-from tests.service.messages import NEWER, binary
+from tests.service.messages import TYPE_PREFIX, binary
 
 CODE = b"def handler(event):\n    return {'answer': 42}\n"
 PATH = "/functions/tp1/p1/code/"
@@ -46,7 +46,7 @@ def world(make):
 
 async def deploy(client, location):
     data = {"spec": {"source": {"type": "s3", "s3": {"bucket": location["bucket"], "key": location["key"]}}}}
-    return await client.post_event(binary(f"{NEWER}command.function.deploy", data, subject="tp1/p1"))
+    return await client.post_event(binary(f"{TYPE_PREFIX}command.function.deploy", data, subject="tp1/p1"))
 
 
 @cases(

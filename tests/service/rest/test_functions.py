@@ -143,7 +143,7 @@ async def test_long_polls_of_one_tenant_do_not_slow_anothers():
 
 
 @cases(("p1-00002", True), ("p1-00001", False))
-async def test_reports_exit_of_current_revision_only(revision, is_told, client, world):
+async def test_reports_exit_of_current_revision_only(revision, is_reported, client, world):
     """Knative keeps restarting a revision that never started for minutes."""
     await world.deploy()
     world.automation.process_observation(
@@ -156,7 +156,7 @@ async def test_reports_exit_of_current_revision_only(revision, is_told, client, 
     world.automation.process_exits.run_once(lambda: False)
 
     after = await client.get(PATH)
-    assert after.json().get("ended") == ({"at": now, "why": "exit code 3"} if is_told else None)
+    assert after.json().get("ended") == ({"at": now, "why": "exit code 3"} if is_reported else None)
     assert after.headers["etag"] == before.headers["etag"], "not every replica may know of it"
 
 

@@ -43,8 +43,8 @@ async def create_pending_deletions(world, *names):
 
 async def ask_to_delete(client, mode=binary, subject="tp1/p1"):
     """Request a function's deletion as Ann, and return the path of the pending plan."""
-    parked = (await client.post_event(mode(DELETE, {}, subject=subject), "/events", **ANN)).json()
-    return f"/plans/{parked['plan_id']}"
+    pending_approval = (await client.post_event(mode(DELETE, {}, subject=subject), "/events", **ANN)).json()
+    return f"/plans/{pending_approval['plan_id']}"
 
 
 async def test_lists_plans_until_approved_or_expired(client, world, monkeypatch):

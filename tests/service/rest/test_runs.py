@@ -12,7 +12,7 @@ from components.manifests.function import START_EVENT
 from service import dead_letter_client
 from tests.automation.tables import cases
 from tests.service.clients import error_text
-from tests.service.messages import NEWER, structured
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.shop_harness import orders, set_function_response
 from tests.waiting import eventually_async
 
@@ -26,7 +26,9 @@ async def world(make, program):
 async def call(client, world, status, **fields):
     set_function_response(world, status, **fields)
     data = {"payload": {"order": 1}, "metadata": {"deadlineAt": "2999-01-01T00:00:00Z"}}
-    response = await client.post_event(structured(f"{NEWER}invoke.sync", data, subject="tp1/p1"), "/events")
+    response = await client.post_event(
+        structured(f"{TYPE_PREFIX}invoke.sync", data, subject="tp1/p1"), "/events"
+    )
     assert response.status_code == status, response.text
 
 

@@ -36,8 +36,8 @@ def _answer(method, path, query, body, event):
 
 def app(environ, start_response):
     path, body = environ["PATH_INFO"].encode("latin-1").decode(), environ["wsgi.input"].read()
-    said = environ["REQUEST_METHOD"], path, environ["QUERY_STRING"], body, environ.get("HTTP_CE_TYPE", "")
-    status, headers, pieces = _answer(*said)
+    reported = environ["REQUEST_METHOD"], path, environ["QUERY_STRING"], body, environ.get("HTTP_CE_TYPE", "")
+    status, headers, pieces = _answer(*reported)
     start_response(f"{status} So", headers)
     return pieces if isinstance(pieces, list) else (piece or time.sleep(0.02) for piece in pieces)
 

@@ -40,7 +40,7 @@ _WITHOUT_MESH: Final = {"sidecar.istio.io/inject": "false", "istio.io/dataplane-
 
 
 @dataclass(frozen=True, kw_only=True)
-class TrialArgs:
+class ReplayTestArgs:
     """The two revisions of a replay test."""
 
     name: str
@@ -51,7 +51,7 @@ class TrialArgs:
     placement: Placement = ANYWHERE
 
 
-def job(args: TrialArgs) -> Manifest:
+def job(args: ReplayTestArgs) -> Manifest:
     """Return the Job. It is suspended until it has a slot and its ConfigMap exists."""
     new = args.new
     labels = function_labels(new.third_party_id, new.parser_id, COMPONENT)
@@ -87,7 +87,7 @@ def calls(job: Manifest, compressed: bytes) -> Manifest:
     return manifest_of("v1", "ConfigMap", metadata, binaryData=files)
 
 
-def _pod(args: TrialArgs) -> Manifest:
+def _pod(args: ReplayTestArgs) -> Manifest:
     functions = {OLD: args.old, AGAIN: args.old, NEW: args.new}
     caller = _monitor_container(CALLER, args, "caller", _CALLS, *map(str, _PORTS.values()))
     return {
@@ -133,7 +133,7 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
     }
 
 
-def _monitor_container(name: str, args: TrialArgs, program: str, *arguments: str) -> Manifest:
+def _monitor_container(name: str, args: ReplayTestArgs, program: str, *arguments: str) -> Manifest:
     return {
         "name": name,
         "image": args.monitor_image,
