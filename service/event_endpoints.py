@@ -22,10 +22,10 @@ from automation.calls import routing_decisions
 from automation.calls.custom_events import CustomEventRouter, to_invocation
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.calls.start_events import TraceContext
-from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
+from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.size_limits import MAX_MESSAGE_BYTES
@@ -220,12 +220,12 @@ class EventEndpoints:
             await self._service.automation.invoker.start_durable_run(invocation)
         return Response(status_code=202)
 
-    async def _read_message(self, request: Request) -> tuple[bytes, DeadLetter]:
+    async def _read_message(self, request: Request) -> tuple[bytes, HttpEvent]:
         body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
         self._authenticator.admit(request, body, INVOKE_PERMISSION)
         # In binary mode only the headers are parsed, so the body size does not matter.
         length = len(body) if "ce-type" not in request.headers else 0
-        message = await large_payloads.run(length, parse_dead_letter, request.headers.items(), body)
+        message = await large_payloads.run(length, parse_http_event, request.headers.items(), body)
         act_as(requester(tenant_of(message.attributes)))
         return body, message
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Final
 
-from automation.dead_letters.model import DeadLetter, parse_dead_letter, structured_attributes
 from automation.events import event_rules
+from automation.events.http_event import HttpEvent, parse_http_event, structured_attributes
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.size_limits import MAX_API_BYTES, MAX_START_ATTRIBUTES, MAX_START_ATTRIBUTES_BYTES
 from automation.events.tenant_checks import translate_violations
@@ -15,9 +15,9 @@ OBSERVED_TYPES: Final = frozenset({START_EVENT, *event_rules.RESPONSE_TYPES})
 """The types that the control plane gets a copy of. They can be as large as any event."""
 
 
-def parse_sent_event(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLetter:
+def parse_sent_event(headers: Iterable[tuple[str, str]], body: bytes) -> HttpEvent:
     """Parse an event at the Broker's ingress. Raises PlatformError if a later hop would reject its size."""
-    event = parse_dead_letter(headers, body)
+    event = parse_http_event(headers, body)
     event_type = event.attributes["type"]
     if len(body) > MAX_API_BYTES and event_type in ACCEPTED_TYPES and event_type not in OBSERVED_TYPES:
         raise too_large_error(MAX_API_BYTES)

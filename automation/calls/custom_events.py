@@ -31,16 +31,12 @@ from automation.calls.loops import LoopCheck, LoopStopped, check_loops
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, start_events
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
-from automation.dead_letters.model import (
-    DeadLetter,
-    add_failure_attributes,
-    failure_attributes,
-    parse_dead_letter,
-)
+from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_rules
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, media_type
+from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import (
     CustomEvent,
     EventMeta,
@@ -183,7 +179,7 @@ class CustomEventRouter:
             },
         )
 
-    async def route(self, event: DeadLetter, trace: TraceContext) -> list[FunctionId]:
+    async def route(self, event: HttpEvent, trace: TraceContext) -> list[FunctionId]:
         """Publish all events derived from an event, and return its subscribers.
 
         A redelivered event produces events with the same IDs. Raises PlatformError.
@@ -229,7 +225,7 @@ class CustomEventRouter:
             tracestate=invocation.meta.tracestate,
         )
         event = await large_payloads.run(
-            len(response.body), parse_dead_letter, [*response.headers.items()], response.body
+            len(response.body), parse_http_event, [*response.headers.items()], response.body
         )
         if HOLDS_EVENTS not in event.attributes:
             await self.route(event, trace)
@@ -238,7 +234,7 @@ class CustomEventRouter:
             for message in returned:
                 headers = [("content-type", message.content_type)]
                 await self.route(
-                    await large_payloads.run(len(message.body), parse_dead_letter, headers, message.body),
+                    await large_payloads.run(len(message.body), parse_http_event, headers, message.body),
                     trace,
                 )
 
@@ -248,7 +244,7 @@ class CustomEventRouter:
 
     @contextlib.asynccontextmanager
     async def _admit_returned_events(
-        self, event: DeadLetter, trace: TraceContext
+        self, event: HttpEvent, trace: TraceContext
     ) -> AsyncIterator[Sequence[Message]]:
         """Yield the events in a response that the block publishes. The others follow later."""
         if HOLDS_EVENTS not in event.attributes:
@@ -299,7 +295,7 @@ class CustomEventRouter:
         self._deliveries.close()
 
     def _fan_out(
-        self, event: DeadLetter, functions: list[FunctionId], returned: Sequence[Message], trace: TraceContext
+        self, event: HttpEvent, functions: list[FunctionId], returned: Sequence[Message], trace: TraceContext
     ) -> None:
         """Send an event to all subscribers or to none, so that a redelivery causes no duplicates.
 
@@ -369,7 +365,7 @@ def are_events(result: Any) -> bool:
     )
 
 
-def returned_events(response: DeadLetter, trace: TraceContext) -> list[Message]:
+def returned_events(response: HttpEvent, trace: TraceContext) -> list[Message]:
     """Return the events that a handler returned. Raises InvalidEvent."""
     try:
         document = json.loads(response.body)
@@ -412,7 +408,7 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
 _JSON: Final = "application/json"
 
 
-def to_invocation(event: DeadLetter, meta: EventMeta) -> Invocation:
+def to_invocation(event: HttpEvent, meta: EventMeta) -> Invocation:
     """Convert an event to an invocation. `meta` has the request's IDs. Raises InvalidEvent.
 
     The runtime wrappers (`runtimes/*/wrapper/durable`) derive the same invocation, so an event that arrives
@@ -466,7 +462,7 @@ def _original_attributes(attributes: Mapping[str, str]) -> Mapping[str, Any]:
     return original
 
 
-def _payload(event: DeadLetter) -> tuple[JsonText | None, bool]:
+def _payload(event: HttpEvent) -> tuple[JsonText | None, bool]:
     """Return the data as JSON, and whether it is a base64 string of bytes. Raises ValueError."""
     body, content_type = event.body, event.content_type
     if event.structured:

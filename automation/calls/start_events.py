@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from automation.calls.chains import extend_chain
-from automation.dead_letters.model import DeadLetter
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.encoding import to_binary_headers, to_structured_body
 from automation.events.http_binding import STRUCTURED, media_type
+from automation.events.http_event import HttpEvent
 from automation.events.json_members import read_members, replace_members
 from automation.events.model import FunctionId, JsonText, derive_event_id
 from automation.events.size_limits import MAX_DATA_BYTES, MAX_EMBEDDED_DATA_BYTES, MAX_EVENT_BYTES
@@ -54,9 +54,7 @@ def start_event_body(
     return to_structured_body({**_start_attributes(function, attributes, trace), **content})
 
 
-def start_events(
-    event: DeadLetter, functions: Iterable[FunctionId], trace: TraceContext
-) -> Iterator[Message]:
+def start_events(event: HttpEvent, functions: Iterable[FunctionId], trace: TraceContext) -> Iterator[Message]:
     """Yield the start events for an event's subscribers. Raises InvalidEvent.
 
     Large data is sent in binary mode, where it keeps its size, so that it fits every later hop.
@@ -96,7 +94,7 @@ def _start_attributes(
     }
 
 
-def event_content(event: DeadLetter) -> dict[str, Any]:
+def event_content(event: HttpEvent) -> dict[str, Any]:
     """Return an event's data with its content type.
 
     Binary-mode data is always base64-encoded, because embedding invalid JSON could inject attributes into the
@@ -111,7 +109,7 @@ def event_content(event: DeadLetter) -> dict[str, Any]:
     return {"datacontenttype": event.attributes.get("datacontenttype") or _JSON, **fields}
 
 
-def _binary_content(event: DeadLetter) -> tuple[str, bytes]:
+def _binary_content(event: HttpEvent) -> tuple[str, bytes]:
     """Return an event's content type and data for binary mode. Raises InvalidEvent."""
     try:
         content_type, data = (

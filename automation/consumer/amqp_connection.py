@@ -18,10 +18,10 @@ from pamqp import base, commands, header, heartbeat
 
 from automation.consumer import amqp_frames as frames
 from automation.dead_letters import rabbitmq
-from automation.dead_letters.model import Message
 from automation.dead_letters.rabbitmq import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS, Server
+from automation.events.amqp_message import AmqpMessage
 
-OnMessage = Callable[[int, Message], None]
+OnMessage = Callable[[int, AmqpMessage], None]
 """Receives a delivery tag and its message."""
 
 _PORTS: Final = {"amqp": 5672, "amqps": 5671}
@@ -57,7 +57,7 @@ class Fetched(NamedTuple):
     """An unacknowledged message from `AmqpConnection.get`."""
 
     tag: int
-    message: Message
+    message: AmqpMessage
 
 
 class _Publication(NamedTuple):
@@ -88,7 +88,7 @@ class AmqpConnection(asyncio.Protocol):
         self._last_received = self._last_heartbeat = self._loop.time()
         # The message whose content is arriving.
         self._routing_key = ""
-        self._on_message: Callable[[Message], None] | None = None
+        self._on_message: Callable[[AmqpMessage], None] | None = None
         self._properties = b""
         self._body: list[bytes] = []
         self._missing_bytes = 0
@@ -169,7 +169,7 @@ class AmqpConnection(asyncio.Protocol):
         """Return a message to its queue, or else to the dead-letter exchange of the queue's policy."""
         self._send(commands.Basic.Reject(delivery_tag, requeue=requeue))
 
-    def publish(self, message: Message, exchange: str, **options: Any) -> asyncio.Future[None]:
+    def publish(self, message: AmqpMessage, exchange: str, **options: Any) -> asyncio.Future[None]:
         """Return a future that completes when a quorum of nodes has the message.
 
         The options are those of `encode_publish`. Raises ValueError or OSError. The future raises QueueFull
@@ -270,7 +270,7 @@ class AmqpConnection(asyncio.Protocol):
         if self._calls and not (call := self._calls.popleft()).done():
             call.set_result(response)
 
-    def _on_get(self, method: Any, message: Message) -> None:
+    def _on_get(self, method: Any, message: AmqpMessage) -> None:
         self._respond(Fetched(method.delivery_tag, message))
 
     def _on_return(self, exchange: str, routing_key: str) -> None:
@@ -300,7 +300,7 @@ class AmqpConnection(asyncio.Protocol):
         except ValueError as error:
             # Without attributes it becomes a dead letter, which every AMQP client can read.
             logger.warning("ignored the properties of a message: %s", error)
-            message = Message(
+            message = AmqpMessage(
                 routing_key="", message_id=None, content_type=None, headers={}, body=body, timestamp=None
             )
         self._on_message(message)

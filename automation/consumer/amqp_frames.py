@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pamqp import commands, decode, encode
 
-from automation.dead_letters.model import Message
+from automation.events.amqp_message import AmqpMessage
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 METHOD: Final = 1
@@ -74,7 +74,7 @@ def encode_ack(delivery_tag: int) -> bytes:
 
 
 def encode_publish(
-    message: Message, exchange: str, *, mandatory: bool = False, expiration_ms: int | None = None
+    message: AmqpMessage, exchange: str, *, mandatory: bool = False, expiration_ms: int | None = None
 ) -> list[bytes]:
     """Return the frames that publish a persistent message. Raises ValueError if AMQP cannot carry it."""
     flags, properties = _ALWAYS, b""
@@ -130,7 +130,7 @@ def decode_body_size(payload: bytes) -> int:
     return int(_HEADER_START.unpack_from(payload)[2])
 
 
-def decode_message(routing_key: str, payload: bytes, body: bytes) -> Message:
+def decode_message(routing_key: str, payload: bytes, body: bytes) -> AmqpMessage:
     """Return the message with this HEADER frame. Raises ValueError if its properties are unreadable."""
     flags, position = _HEADER_START.unpack_from(payload)[3], _HEADER_START.size
     strings, headers = dict[int, str](), dict[str, Any]()
@@ -148,7 +148,7 @@ def decode_message(routing_key: str, payload: bytes, body: bytes) -> Message:
                 strings[flag] = payload[start:position].decode("utf-8", "replace")
     except (struct.error, LookupError, ArithmeticError, RecursionError, OSError) as error:
         raise ValueError(f"cannot read the message's properties: {error!r}") from error
-    return Message(
+    return AmqpMessage(
         routing_key=routing_key,
         message_id=strings.get(_MESSAGE_ID),
         content_type=strings.get(_CONTENT_TYPE),

@@ -14,8 +14,9 @@ from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
 from automation.consumer.subscriptions import RoutableEvent, Subscriptions, parse_routable, read_decision
-from automation.dead_letters.model import Message, is_retryable_status
+from automation.dead_letters.model import is_retryable_status
 from automation.errors import DependencyUnavailable
+from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId
 
 _UNSENDABLE: Final = 400
@@ -39,7 +40,7 @@ class Attempts:
         self._routes_replies_at = 0.0
         self.subscriptions = Subscriptions(replica.system)
 
-    async def post(self, message: Message, destination: Destination) -> HttpResponse:
+    async def post(self, message: AmqpMessage, destination: Destination) -> HttpResponse:
         """Deliver an event, and return once the events that result from it are published."""
         headers, can_publish = messages.request_headers(message), bool(self._config.reply_exchange)
         is_routed = destination.route == CUSTOM_EVENTS and can_publish
@@ -65,7 +66,7 @@ class Attempts:
                 await self._publish(reply)
         return response
 
-    async def _is_unsubscribed(self, reply: Message) -> bool:
+    async def _is_unsubscribed(self, reply: AmqpMessage) -> bool:
         """Return whether a reply is known to have no receiver, as is usual."""
         routes, system = self._config.routes, self._replica.system
         if self._config.is_draining or messages.is_structured_message(reply):
@@ -121,7 +122,7 @@ class Attempts:
                 _UNSENDABLE, {}, f"cannot encode the event as an HTTP request: {error}".encode()
             )
 
-    async def _publish(self, event: Message) -> None:
+    async def _publish(self, event: AmqpMessage) -> None:
         try:
             await self._outbox.persist(partial(self._outbox.publish, event, self._config.reply_exchange))
         except ValueError as error:

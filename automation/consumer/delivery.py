@@ -20,7 +20,8 @@ from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
-from automation.dead_letters.model import Message, is_retryable_status
+from automation.dead_letters.model import is_retryable_status
+from automation.events.amqp_message import AmqpMessage
 from components.manifests.trigger import MAX_PARALLELISM
 
 _POSTPONE_STEP: Final = 3
@@ -82,7 +83,7 @@ class Deliveries:
             destination, subscriber, settings, share or settings.concurrency, needs_leader=not share
         )
 
-    async def skip(self, message: Message, target: Target) -> bool:
+    async def skip(self, message: AmqpMessage, target: Target) -> bool:
         """Drop an event of a deleted function, or postpone it while its function's name is unknown.
 
         Return whether either was done. Postponing does not count as an attempt.
@@ -98,12 +99,12 @@ class Deliveries:
             )
         return False
 
-    def copy(self, message: Message, target: Target, progress: Progress | None = None) -> Message:
+    def copy(self, message: AmqpMessage, target: Target, progress: Progress | None = None) -> AmqpMessage:
         """Return the message with which an event waits for one receiver."""
         now = self._replica.system.time()
         return messages.copy_for_route(message, target.destination.route, now, progress)
 
-    async def deliver(self, message: Message, target: Target, slot: str) -> None:
+    async def deliver(self, message: AmqpMessage, target: Target, slot: str) -> None:
         """Make one attempt with an acquired slot, record its outcome, and release the slot."""
         destination, delay = target.destination, 0.0
         progress = messages.read_progress(message, self._replica.system.time())
@@ -132,7 +133,7 @@ class Deliveries:
             else:
                 self.slots.release(slot)
 
-    async def dead_letter(self, message: Message, target: Target, response: HttpResponse) -> None:
+    async def dead_letter(self, message: AmqpMessage, target: Target, response: HttpResponse) -> None:
         """Store an event as a dead letter, now or once the dead-letter queue has room. Raises OSError."""
         destination = target.destination
         progress = messages.read_progress(message, self._replica.system.time())
@@ -146,7 +147,7 @@ class Deliveries:
         is_routed = destination.receiver == SERVICE and destination.route != COMMANDS
         return self._config.routing_retries if is_routed else self._config.retries
 
-    async def _enqueue_retry(self, copy: Message, queue: str, delay: float) -> bool:
+    async def _enqueue_retry(self, copy: AmqpMessage, queue: str, delay: float) -> bool:
         return await self.outbox.persist(
             partial(self.outbox.enqueue, copy, queue, expiration_ms=round(1000 * delay))
         )

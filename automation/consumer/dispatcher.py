@@ -20,7 +20,7 @@ from automation.consumer.intake import Intake
 from automation.consumer.leader import DIRECTORY_HEADER, Leader
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
-from automation.dead_letters.model import Message
+from automation.events.amqp_message import AmqpMessage
 
 REPLICA_CHECK_SECONDS: Final = 2.0
 """Interval at which the replicas are counted, to divide concurrency limits among them."""
@@ -190,13 +190,13 @@ class Dispatcher:
             self._progress = self._tasks.finished, now
         self.stalled_seconds = now - self._progress[1]
 
-    def _on_notice(self, connection: AmqpConnection, tag: int, message: Message) -> None:
+    def _on_notice(self, connection: AmqpConnection, tag: int, message: AmqpMessage) -> None:
         connection.acknowledge(tag)
         if not self._intake.is_leader():
             self._replica.backlogs.replace(decode_backlogs(message.body))
             self._readers.wake()
 
-    def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: Message) -> None:
+    def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: AmqpMessage) -> None:
         try:
             if queue == self._queues.leader:
                 leader = self._take_lead(connection)

@@ -9,8 +9,8 @@ from automation.consumer.messages import to_amqp_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
-from automation.dead_letters.model import DeadLetter
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
+from automation.events.http_event import HttpEvent
 
 
 class Ingress:
@@ -21,7 +21,7 @@ class Ingress:
         self._outbox = Outbox(replica)
         self._exchange = exchange
 
-    async def publish(self, event: DeadLetter, *, is_accepted: bool = False) -> None:
+    async def publish(self, event: HttpEvent, *, is_accepted: bool = False) -> None:
         """Return once a queue has the event. Raises PlatformError.
 
         `is_accepted` says that it results from an accepted event, whose sender can no longer retry. Any

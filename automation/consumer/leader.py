@@ -22,7 +22,7 @@ from automation.consumer.backlogs import PAUSE_SECONDS, Backlog, Subscriber, dec
 from automation.consumer.function_settings import FunctionSettingsCache
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
-from automation.dead_letters.model import Message
+from automation.events.amqp_message import AmqpMessage
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 
 DIRECTORY_HEADER: Final = "x-consumer-directory"
@@ -39,9 +39,9 @@ _QUEUES_PER_FULL_BACKLOG: Final = 64
 logger = logging.getLogger(__name__)
 
 
-def _to_message(backlogs: Iterable[Backlog]) -> Message:
+def _to_message(backlogs: Iterable[Backlog]) -> AmqpMessage:
     body, headers = encode_backlogs(backlogs), {DIRECTORY_HEADER: "true"}
-    return Message(
+    return AmqpMessage(
         routing_key="", message_id=None, content_type=None, headers=headers, body=body, timestamp=None
     )
 
@@ -85,7 +85,7 @@ class Leader:
         while self._directory_tags:
             self._connection.reject(self._directory_tags.pop(), requeue=True)
 
-    def read_directory(self, tag: int, message: Message) -> None:
+    def read_directory(self, tag: int, message: AmqpMessage) -> None:
         """Take over the backlogs in a directory, and keep it until a newer one is stored."""
         self._directory_tags.append(tag)
         for backlog in decode_backlogs(message.body):
@@ -94,7 +94,7 @@ class Leader:
                 stored = replace(backlog, largest_bytes=MAX_MESSAGE_BYTES)
                 self._register(self._open_ledger(self._last_notice.pop(name, stored)))
 
-    async def add(self, subscriber: Subscriber, copy: Message, *, has_record: bool) -> bool:
+    async def add(self, subscriber: Subscriber, copy: AmqpMessage, *, has_record: bool) -> bool:
         """Add an event to a backlog. Return False if there is no room. Raises OSError."""
         ledger = self._ledgers.get(subscriber.name) or await self._create(subscriber)
         if ledger is None:

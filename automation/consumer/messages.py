@@ -9,19 +9,15 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
-from automation.dead_letters.model import (
-    REJECTION_ATTRIBUTE,
-    ROUTE_HEADER,
-    DeadLetter,
-    Message,
-    structured_attributes,
-)
+from automation.dead_letters.model import REJECTION_ATTRIBUTE, ROUTE_HEADER
+from automation.events.amqp_message import BINDING_PREFIXES, AmqpMessage
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
+from automation.events.http_event import HttpEvent, structured_attributes
 from automation.events.trace_context import CORRELATION_HEADER
 from components.manifests.function import START_EVENT
 
-ATTRIBUTE_PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
+ATTRIBUTE_PREFIXES: Final = (*BINDING_PREFIXES, PREFIX)
 """Attribute prefixes of the CloudEvents AMQP binding 1.0.2 and of eventing-rabbitmq."""
 _DATA_TYPE: Final = "datacontenttype"
 _FORWARDED: Final = frozenset((*TRACE, CORRELATION_HEADER))
@@ -44,26 +40,28 @@ class Progress(NamedTuple):
     """Unix time of the first attempt."""
 
 
-def read_progress(message: Message, now: float) -> Progress:
+def read_progress(message: AmqpMessage, now: float) -> Progress:
     """Return a message's progress. Without earlier attempts, it starts now."""
     header = message.headers.get(_PROGRESS_HEADER)
     match = _PROGRESS.fullmatch(header) if isinstance(header, str) else None
     return Progress(int(match[1]), float(match[2])) if match else Progress(0, now)
 
 
-def waiting_since(message: Message) -> float | None:
+def waiting_since(message: AmqpMessage) -> float | None:
     """Return the Unix time at which the consumer first took an event, or None if the event has not waited."""
     header = message.headers.get(_SINCE_HEADER)
     return float(header) if isinstance(header, str) and _TIME.fullmatch(header) else None
 
 
-def stored_size(message: Message) -> int:
+def stored_size(message: AmqpMessage) -> int:
     """Estimate the bytes that a message takes in a queue. RabbitMQ's own limits count only the body."""
     header_bytes = sum(len(name) + len(str(value)) for name, value in message.headers.items())
     return len(message.body) + max(_MIN_HEADER_BYTES, header_bytes)
 
 
-def copy_for_route(message: Message, route: str, now: float, progress: Progress | None = None) -> Message:
+def copy_for_route(
+    message: AmqpMessage, route: str, now: float, progress: Progress | None = None
+) -> AmqpMessage:
     """Return the message that waits in another queue, without RabbitMQ's own headers."""
     progress = progress or read_progress(message, now)
     headers = {
@@ -79,7 +77,7 @@ def copy_for_route(message: Message, route: str, now: float, progress: Progress 
     return dataclasses.replace(message, headers=headers)
 
 
-def request_headers(message: Message) -> dict[str, str]:
+def request_headers(message: AmqpMessage) -> dict[str, str]:
     """Return the HTTP headers for delivering a message. Its body is sent unchanged."""
     content_type = _content_type(message)
     headers = {"content-type": _quote(content_type, ' "')} if content_type else {}
@@ -94,12 +92,12 @@ def request_headers(message: Message) -> dict[str, str]:
     return headers
 
 
-def is_structured_message(message: Message) -> bool:
+def is_structured_message(message: AmqpMessage) -> bool:
     """Return whether a message has its attributes in its body."""
     return is_structured(_content_type(message))
 
 
-def event_attributes(message: Message) -> dict[str, str]:
+def event_attributes(message: AmqpMessage) -> dict[str, str]:
     """Return the attributes of the event in a message. Empty if it is not an event."""
     if is_structured_message(message):
         return structured_attributes(message.body)
@@ -107,15 +105,15 @@ def event_attributes(message: Message) -> dict[str, str]:
     return {name: value for name, value in by_attribute.items() if name}
 
 
-def to_amqp_message(letter: DeadLetter, now: datetime.datetime) -> Message:
+def to_amqp_message(event: HttpEvent, now: datetime.datetime) -> AmqpMessage:
     """Return the message to publish for an event received over HTTP."""
-    binary_attributes = {} if letter.structured else dict(letter.attributes)
+    binary_attributes = {} if event.structured else dict(event.attributes)
     trace: dict[str, Any] = {name: binary_attributes.pop(name) for name in TRACE if name in binary_attributes}
     headers = {PREFIX + name: value for name, value in binary_attributes.items()} | trace
-    return _new_message(letter.attributes["type"], letter.content_type, headers, letter.body, now)
+    return _new_message(event.attributes["type"], event.content_type, headers, event.body, now)
 
 
-def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Message | None:
+def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> AmqpMessage | None:
     """Return the message to publish for an HTTP response, or None if it is not an event.
 
     Header names are in lower case.
@@ -127,17 +125,17 @@ def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetim
     return _new_message(headers["ce-type"], headers.get("content-type", ""), attributes, body, now)
 
 
-def start_message(body: bytes, now: datetime.datetime) -> Message:
+def start_message(body: bytes, now: datetime.datetime) -> AmqpMessage:
     """Return the message to publish for a start event in structured mode."""
     return _new_message(START_EVENT, STRUCTURED, {}, body, now)
 
 
 def _new_message(
     event_type: str, content_type: str, headers: dict[str, Any], body: bytes, now: datetime.datetime
-) -> Message:
+) -> AmqpMessage:
     if len(content_type.encode()) > MAX_SHORT_STRING_BYTES:
         headers["content-type"], content_type = content_type, ""
-    return Message(
+    return AmqpMessage(
         routing_key=event_type.encode()[:MAX_SHORT_STRING_BYTES].decode(errors="ignore"),
         message_id=None,
         content_type=content_type or None,
@@ -147,7 +145,7 @@ def _new_message(
     )
 
 
-def _content_type(message: Message) -> str:
+def _content_type(message: AmqpMessage) -> str:
     """Return the content type from the header, which Knative reads, or else the AMQP property."""
     amqp_type = message.content_type or ""
     if is_structured(amqp_type):

@@ -21,13 +21,13 @@ from automation.consumer.routes import Destination
 from automation.dead_letters.model import (
     REJECTED,
     ROUTE_HEADER,
-    Message,
     failure_attributes,
-    parse_dead_letter,
     to_stored_message,
     with_failure,
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.amqp_message import AmqpMessage
+from automation.events.http_event import parse_http_event
 
 _UNREADABLE_KEY: Final = "dlq.unreadable"
 _ALARM_POLL_SECONDS: Final = 0.1
@@ -62,7 +62,7 @@ class Outbox:
             logger.warning("failed to publish an event; will retry: %s", repr(error))
             await asyncio.sleep(self._replica.config.backoff_seconds(failures))
 
-    async def enqueue(self, message: Message, queue: str, **options: Any) -> bool:
+    async def enqueue(self, message: AmqpMessage, queue: str, **options: Any) -> bool:
         """Add a message to one of the consumer's queues. Return False if that queue is full."""
         try:
             await self._replica.publisher.publish(
@@ -75,7 +75,7 @@ class Outbox:
             return False
         return True
 
-    async def publish(self, message: Message, exchange: str) -> None:
+    async def publish(self, message: AmqpMessage, exchange: str) -> None:
         """Publish an event that results from an accepted one. Raises ValueError if AMQP cannot carry it."""
         try:
             await self._replica.publisher.publish(message, exchange, mandatory=True)
@@ -85,13 +85,13 @@ class Outbox:
                 raise ConnectionError("the internal queue rejected an event") from error
 
     async def store_dead_letter(
-        self, message: Message, destination: Destination, response: HttpResponse, *, retries: int
+        self, message: AmqpMessage, destination: Destination, response: HttpResponse, *, retries: int
     ) -> bool:
         """Store the dead letter of a failed delivery. Return False if the dead-letter queue refuses it."""
         config, now = self._replica.config, self._replica.system.now()
         headers = [*messages.request_headers(message).items()]
         try:
-            event = await self.parse(len(message.body), parse_dead_letter, headers, message.body)
+            event = await self.parse(len(message.body), parse_http_event, headers, message.body)
         except InvalidEvent:
             death_headers = {"x-death-reason": REJECTED, "x-original-routing-key": message.routing_key}
             kept = {
@@ -115,7 +115,7 @@ class Outbox:
             return False
         return True
 
-    async def hold_for_dead_letter_queue(self, copy: Message) -> None:
+    async def hold_for_dead_letter_queue(self, copy: AmqpMessage) -> None:
         """Publish a failed event once more, so that it is rejected in the events queue.
 
         RabbitMQ would keep it in any queue. But a backlog queue is deleted once it seems empty.

@@ -4,8 +4,8 @@ import asyncio
 from typing import Any
 
 from automation.consumer.amqp_connection import AmqpConnection
-from automation.dead_letters.model import Message
 from automation.dead_letters.rabbitmq import Server
+from automation.events.amqp_message import AmqpMessage
 
 
 class Publisher:
@@ -26,7 +26,7 @@ class Publisher:
         connection = self._connection
         return connection.alarm if connection and not connection.closed.done() else ""
 
-    async def publish(self, message: Message, exchange: str, **options: Any) -> None:
+    async def publish(self, message: AmqpMessage, exchange: str, **options: Any) -> None:
         """Return once a quorum of nodes has the message. Raises QueueFull, OSError or ValueError."""
         connection = self._connection
         if connection is None or connection.closed.done():

@@ -10,7 +10,8 @@ from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.outbox import Outbox
 from automation.consumer.routes import Destination, Routes
-from automation.dead_letters.model import ROUTE_HEADER, Message
+from automation.dead_letters.model import ROUTE_HEADER
+from automation.events.amqp_message import AmqpMessage
 
 logger = logging.getLogger(__name__)
 
@@ -21,7 +22,7 @@ class Received(NamedTuple):
     connection: AmqpConnection
     queue: str
     tag: int
-    message: Message
+    message: AmqpMessage
 
     async def read_attributes(self, outbox: Outbox) -> dict[str, str]:
         """Return the attributes of the event, whose body may be large."""

@@ -10,9 +10,10 @@ from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECO
 from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
-from automation.dead_letters.model import DeadLetter, Message, parse_dead_letter
 from automation.errors import InvalidEvent
+from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import HOLDS_EVENTS
+from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
 from kn_common.state_storage.system import System
@@ -21,7 +22,7 @@ from kn_common.state_storage.system import System
 class RoutableEvent(NamedTuple):
     """An event whose start events the consumer can build."""
 
-    event: DeadLetter
+    event: HttpEvent
     headers: Mapping[str, str]
 
 
@@ -46,7 +47,7 @@ class Subscriptions:
         """Return whether nothing subscribes to an event's type, as is usual for functions' responses."""
         return attributes.get("type") in self.decisions and HOLDS_EVENTS not in attributes
 
-    def start_messages(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> list[Message]:
+    def start_messages(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> list[AmqpMessage]:
         """Return the messages that invoke an event's subscribers."""
         event, headers = routable
         traceparent, tracestate = parse_trace(headers)
@@ -68,7 +69,7 @@ def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | N
     if len(body) > large_payloads.SHORT_BYTES:
         return None
     try:
-        event = parse_dead_letter(headers.items(), body)
+        event = parse_http_event(headers.items(), body)
     except InvalidEvent:
         return None
     is_plain = HOLDS_EVENTS not in event.attributes and not Chain.of(event.attributes).may_be_loop
@@ -76,7 +77,7 @@ def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | N
 
 
 def read_decision(
-    response: HttpResponse, event: DeadLetter, decisions: dict[Hashable, tuple[FunctionId, ...]]
+    response: HttpResponse, event: HttpEvent, decisions: dict[Hashable, tuple[FunctionId, ...]]
 ) -> tuple[FunctionId, ...]:
     """Return the functions that the consumer must invoke, and add a reusable decision to `decisions`."""
     if NO_SUBSCRIBERS_HEADER in response.headers:

@@ -18,10 +18,8 @@ import urllib3
 from automation.dead_letters.model import (
     REJECTED,
     REJECTION_ATTRIBUTE,
-    DeadLetter,
     DeadLetterQueue,
     DeadLetterStoreUnavailable,
-    Message,
     QueueInUse,
     QueueSession,
     ReplayRejected,
@@ -29,13 +27,13 @@ from automation.dead_letters.model import (
     SelectedMessage,
     Visit,
     failure_attributes,
-    parse_dead_letter,
     replay_count,
-    structured_attributes,
     to_stored_message,
 )
 from automation.errors import InvalidEvent
+from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import STRUCTURED, TRACE, is_structured
+from automation.events.http_event import HttpEvent, parse_http_event, structured_attributes
 from automation.events.json_members import read_members
 from automation.events.model import JsonText, encode, to_json_text
 from kn_common.state_storage.system import REAL, System
@@ -69,7 +67,7 @@ class FolderDeadLetterStore:
         self._settings = settings
         self._system = system
 
-    async def put(self, message: Message) -> None:
+    async def put(self, message: AmqpMessage) -> None:
         now = self._system.now()
         document = {"received": now.isoformat(), "event": _event(message)}
         name = f"{now:%Y%m%dT%H%M%S.%f}-{self._system.uuid().hex[:8]}.json"
@@ -128,7 +126,7 @@ class FolderSession:
         self._queue_kind = queue_kind
         self._http = http
 
-    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
+    async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
         selected = []
         for path, message in read_dead_letters(self._settings, self._queue_kind).items():
             match visitor(message):
@@ -144,7 +142,7 @@ class FolderSession:
         """See QueueSession. A Broker reports no queue, so the target always counts as ready."""
         return ReplayTarget(waiting=0, takers=1)
 
-    async def replay(self, selected: SelectedMessage, message: Message) -> None:
+    async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
         await asyncio.to_thread(self._request, "POST", "", message.body)
         await self.delete(selected)
 
@@ -170,7 +168,7 @@ class FolderSession:
         return response.data
 
 
-def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Message]:
+def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, AmqpMessage]:
     """Return a queue's dead letters by file, oldest first. Raises DeadLetterStoreUnavailable."""
     messages = {}
     try:
@@ -184,21 +182,21 @@ def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[
     return messages
 
 
-def _parse_file(content: bytes) -> Message:
+def _parse_file(content: bytes) -> AmqpMessage:
     """Return a file's dead letter. An unreadable one has no attributes, but can be shown and purged."""
     try:
         members = read_members(content)
-        dead_letter = parse_dead_letter([("content-type", STRUCTURED)], members["event"])
+        dead_letter = parse_http_event([("content-type", STRUCTURED)], members["event"])
         received_at = datetime.datetime.fromisoformat(json.loads(members["received"]))
     except (InvalidEvent, ValueError, KeyError, TypeError, RecursionError):
         headers = {"x-death-reason": REJECTED}
-        return Message(
+        return AmqpMessage(
             routing_key="", message_id=None, content_type=None, headers=headers, body=content, timestamp=None
         )
     return to_stored_message(dead_letter, retries=_RETRIES, most_replays=1, now=received_at)
 
 
-def _event(message: Message) -> JsonText:
+def _event(message: AmqpMessage) -> JsonText:
     if is_structured(message.content_type):
         return encode(read_members(message.body))
     attributes = message.binary_attributes
@@ -213,7 +211,7 @@ def _event(message: Message) -> JsonText:
 # publishes the function's response to the Broker. A Trigger sends these responses to the sink.
 
 
-def extract_rejected_event(letter: DeadLetter, host: str) -> DeadLetter:
+def extract_rejected_event(letter: HttpEvent, host: str) -> HttpEvent:
     """Return the rejected event in a function's response. Other dead letters are not changed.
 
     `host` is the sink's own host, from the request. A response that another receiver did not accept is itself
@@ -228,7 +226,7 @@ def extract_rejected_event(letter: DeadLetter, host: str) -> DeadLetter:
         return letter
 
 
-def _unwrap_event(response: DeadLetter) -> DeadLetter:
+def _unwrap_event(response: HttpEvent) -> HttpEvent:
     data: dict[str, Any] = json.loads(response.body)
     rejected = data.pop("deadLetter")
     event = rejected["event"]
@@ -238,5 +236,5 @@ def _unwrap_event(response: DeadLetter) -> DeadLetter:
     error_data = json.dumps(data, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
     trace = {name: response.attributes[name] for name in TRACE if name in response.attributes}
     attributes = {**trace, **event, **failure_attributes(rejected["status"], function, error_data)}
-    dead_letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(attributes).encode())
+    dead_letter = parse_http_event([("content-type", STRUCTURED)], json.dumps(attributes).encode())
     return dataclasses.replace(dead_letter, content_type=content_type, body=body, structured=False)

@@ -15,7 +15,6 @@ from typing import Any, Final, Protocol
 from automation.dead_letters.model import (
     SUBSCRIBER_DOWN,
     DeadLetterQueue,
-    Message,
     QueueSession,
     QueueSessions,
     ReplayRejected,
@@ -36,6 +35,7 @@ from automation.dead_letters.views import (
     detail,
     to_replay_message,
 )
+from automation.events.amqp_message import AmqpMessage
 from automation.requesters import requester
 from automation.threads import FairSemaphore
 from components import stages
@@ -74,11 +74,11 @@ class NotAllowed(Exception):
     """The requester may not send this event. The message names the missing permission."""
 
 
-Admit = Callable[[Message], None]
+Admit = Callable[[AmqpMessage], None]
 """Checks that the requester of a replay may send its event. Raises NotAllowed."""
 
 
-def _admit_all(event: Message) -> None:
+def _admit_all(event: AmqpMessage) -> None:
     """Allow the platform's own replays, which have no requester."""
 
 
@@ -173,7 +173,7 @@ class DeadLetterManager:
         by_category: dict[str, int] = dict.fromkeys(CATEGORIES, 0)
         causes = defaultdict[str, CauseSummary](CauseSummary)
 
-        def count(message: Message) -> Visit:
+        def count(message: AmqpMessage) -> Visit:
             stored = self._describe(message)
             if stages.includes(tenant, stored.owner):
                 by_category[stored.category] += 1
@@ -199,7 +199,7 @@ class DeadLetterManager:
         now = self._system.now()
         matching: builtins.list[DeadLetterInfo] = []
 
-        def collect(message: Message) -> Visit:
+        def collect(message: AmqpMessage) -> Visit:
             stored = self._describe(message)
             if query.matches(stored, now):
                 matching.append(stored)
@@ -256,7 +256,7 @@ class DeadLetterManager:
         """
         overflow_count = 0
 
-        def delete(message: Message) -> Visit:
+        def delete(message: AmqpMessage) -> Visit:
             nonlocal overflow_count
             stored = self._describe(message)
             if not (stored.is_overflow and str(stored.function) == function):
@@ -275,7 +275,7 @@ class DeadLetterManager:
         report = ReplayReport([], [])
         current = OverflowPass(self._overflow_pass, MAX_SELECTED_BYTES, self._system.now())
 
-        def select(message: Message) -> Visit:
+        def select(message: AmqpMessage) -> Visit:
             stored = self._describe(message)
             is_wanted = stored.is_overflow and stored.id not in self._failed_ids
             return Visit.HOLD if is_wanted and current.select(stored) else Visit.PASS
@@ -337,7 +337,12 @@ class DeadLetterManager:
         return report
 
     async def _replay(
-        self, queue_kind: DeadLetterQueue, visitor: Callable[[Message], Visit], admit: Admit, *, force: bool
+        self,
+        queue_kind: DeadLetterQueue,
+        visitor: Callable[[AmqpMessage], Visit],
+        admit: Admit,
+        *,
+        force: bool,
     ) -> ReplayReport:
         report = ReplayReport([], [])
         async with self._sessions.open(queue_kind) as session:
@@ -390,15 +395,17 @@ class DeadLetterManager:
             return f"the target queue grew from {initial_waiting} to {waiting} events during the replay"
         return None
 
-    def _select_matching(self, query: Query) -> Callable[[Message], Visit]:
+    def _select_matching(self, query: Query) -> Callable[[AmqpMessage], Visit]:
         now = self._system.now()
         return self._select(lambda stored: query.matches(stored, now), query.count)
 
-    def _select(self, predicate: Callable[[DeadLetterInfo], bool], count: int) -> Callable[[Message], Visit]:
+    def _select(
+        self, predicate: Callable[[DeadLetterInfo], bool], count: int
+    ) -> Callable[[AmqpMessage], Visit]:
         """Return a visitor that selects up to `count` matching dead letters, within the memory limit."""
         selected_count = size = 0
 
-        def visit(message: Message) -> Visit:
+        def visit(message: AmqpMessage) -> Visit:
             nonlocal selected_count, size
             if selected_count >= count or (selected_count and size + len(message.body) > MAX_SELECTED_BYTES):
                 return Visit.STOP
@@ -409,7 +416,7 @@ class DeadLetterManager:
 
         return visit
 
-    def _describe(self, message: Message) -> DeadLetterInfo:
+    def _describe(self, message: AmqpMessage) -> DeadLetterInfo:
         return describe(
             message, most_replays=self._policy.most_replays, has_consumer=self._policy.has_consumer
         )

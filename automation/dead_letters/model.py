@@ -3,18 +3,18 @@
 import base64
 import datetime
 import enum
-import json
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
-from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
-from automation.events.field_readers import header_attributes
-from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
-from automation.events.json_members import MAX_DECODED_BYTES, read_members, replace_members
-from automation.events.size_limits import MAX_MESSAGE_BYTES, MAX_STORED_ATTRIBUTES_BYTES
+from automation.errors import DependencyUnavailable, StackBusy
+from automation.events.amqp_message import AmqpMessage
+from automation.events.http_binding import PREFIX, TRACE
+from automation.events.http_event import HttpEvent, parse_http_event
+from automation.events.json_members import replace_members
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from components.manifests.broker import RETRIES
 
 # The reason of a dead letter, and its more specific cause, from the receiver's last response.
@@ -79,9 +79,20 @@ _CAUSE_BY_ERROR_CODE: Final[Mapping[str, str]] = {
     "not_found": NOT_FOUND,
 }
 """Causes by a function's `error.code`, or by the control plane's `error_type` if the status is ambiguous."""
+_RETRYABLE_STATUSES: Final = frozenset((404, 408, 409, 429))
+_MAX_ERROR_DATA_BYTES: Final = 768
+"""Number of response bytes to store. This is 1024 characters in base64, as in Knative."""
 _STATUS: Final = re.compile(r"-?[0-9]{1,9}")
 _ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
 """Quotes inside JSON strings are escaped, so no sender-controlled string can match."""
+
+
+def is_retryable_status(status: int) -> bool:
+    """Return whether a retry may succeed, by Knative's rules (kncloudevents, SelectiveRetry).
+
+    A status below 200 means no response.
+    """
+    return status < 200 or status >= 500 or status in _RETRYABLE_STATUSES
 
 
 def reason_of(headers: Mapping[str, Any]) -> str:
@@ -91,6 +102,14 @@ def reason_of(headers: Mapping[str, Any]) -> str:
         return stored_reason
     # An earlier `x-death` entry may only come from a forwarding queue.
     return _RABBITMQ_REASONS.get(str(last_death(headers).get("reason")), UNDELIVERED)
+
+
+def reason_of_failure(attributes: Mapping[str, str]) -> str:
+    """Return one of REASONS, from the HTTP status of an event's last delivery."""
+    code = attributes.get("knativeerrorcode", "")
+    if not _STATUS.fullmatch(code):
+        return UNDELIVERED
+    return RETRIES_EXHAUSTED if is_retryable_status(int(code)) else REJECTED
 
 
 def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -162,121 +181,11 @@ REJECTION_ATTRIBUTE: Final = "deadletter"
 """Extension attribute of a function's response that contains a permanently rejected event."""
 ROUTE_HEADER: Final = "x-consumer-route"
 """Restricts the copy of an event to the one destination that has not received it yet."""
-_AMQP_BINDING_PREFIXES: Final = ("cloudEvents:", "cloudEvents_")
+
 
 _PREFIXES: Final = ("network.notifi.lambda.", "io.knative.lambda.")
-_RETRYABLE_STATUSES: Final = frozenset((404, 408, 409, 429))
 _MAX_SHORT_BYTES: Final = 255
 """Maximum size of AMQP's short strings: routing keys, message ids, content types."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class DeadLetter:
-    """An event that the dead letter sink received."""
-
-    attributes: Mapping[str, str]
-    """Context attributes and extensions, with all of REQUIRED."""
-    content_type: str
-    """Content type of the body. Empty if the sender did not set one."""
-    body: bytes
-    """As received."""
-    structured: bool
-    """Whether the event is in structured mode: its attributes are in the body."""
-
-    @property
-    def replays(self) -> int:
-        """Number of earlier replays."""
-        return replay_count(self.attributes)
-
-    @property
-    def reason(self) -> str:
-        """Reason, one of REASONS, from the HTTP status of the last delivery."""
-        code = self.attributes.get("knativeerrorcode", "")
-        if not _STATUS.fullmatch(code):
-            return UNDELIVERED
-        status = int(code)
-        return RETRIES_EXHAUSTED if is_retryable_status(status) else REJECTED
-
-    @property
-    def cause(self) -> str:
-        """Cause, one of `views.CAUSES`."""
-        return cause_of(self.attributes)
-
-    def age_seconds(self, now: datetime.datetime) -> float | None:
-        """Return the seconds since the event's `time`, or None if that is missing or invalid."""
-        try:
-            event_time = datetime.datetime.fromisoformat(self.attributes.get("time", ""))
-        except ValueError:
-            return None
-        return max(0.0, (now - event_time).total_seconds()) if event_time.tzinfo else None
-
-
-@dataclass(frozen=True, kw_only=True)
-class Message:
-    """An event as an AMQP message."""
-
-    routing_key: str
-    message_id: str | None
-    """The event ID, or None if it is not set or is too long for AMQP."""
-    content_type: str | None
-    headers: Mapping[str, Any]
-    body: bytes
-    timestamp: datetime.datetime | None
-    """When the message was stored, or None if that is unknown."""
-
-    @property
-    def binary_attributes(self) -> dict[str, Any]:
-        """The attributes of an event in binary mode."""
-        names = (name for name in self.headers if name.startswith(PREFIX))
-        return {name.removeprefix(PREFIX): self.headers[name] for name in names}
-
-
-def with_knative_binding(message: Message) -> Message:
-    """Return a message with `ce-` as the prefix of all attributes.
-
-    A message that RabbitMQ has dead-lettered still has its publisher's, which may be the AMQP binding's.
-    """
-
-    def rename(name: str) -> str:
-        prefix = next(filter(name.startswith, _AMQP_BINDING_PREFIXES), "")
-        return PREFIX + name.removeprefix(prefix).lower() if prefix else name
-
-    return replace(message, headers={rename(name): value for name, value in message.headers.items()})
-
-
-def parse_dead_letter(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLetter:
-    """Parse an HTTP message into a dead letter. Header names must be in lower case.
-
-    Any content type is accepted. Raises InvalidEvent, listing all problems, if the message is not a
-    CloudEvent or its attributes are too large.
-    """
-    fields = dict(headers)
-    content_type = fields.get("content-type", "")
-    structured = is_structured(content_type)
-    attributes = structured_attributes(body) if structured else header_attributes(fields)
-    problems = [
-        f"{name}: missing; a dead letter must be a CloudEvent"
-        for name in REQUIRED
-        if not attributes.get(name)
-    ]
-    size = sum(len(name) + len(value.encode()) for name, value in attributes.items())
-    if size > MAX_STORED_ATTRIBUTES_BYTES:
-        problems.append(
-            f"attributes: {size} bytes in total exceeds the limit of {MAX_STORED_ATTRIBUTES_BYTES}"
-        )
-    if problems:
-        raise InvalidEvent("invalid dead letter", details=tuple(problems))
-    if "traceparent" not in attributes:
-        attributes |= {name: fields[name] for name in TRACE if name in fields}
-    return DeadLetter(attributes=attributes, content_type=content_type, body=body, structured=structured)
-
-
-def is_retryable_status(status: int) -> bool:
-    """Return whether a retry may succeed, by Knative's rules (kncloudevents, SelectiveRetry).
-
-    A status below 200 means no response.
-    """
-    return status < 200 or status >= 500 or status in _RETRYABLE_STATUSES
 
 
 def replay_count(attributes: Mapping[str, str]) -> int:
@@ -286,15 +195,17 @@ def replay_count(attributes: Mapping[str, str]) -> int:
 
 
 def to_stored_message(
-    letter: DeadLetter, *, retries: int, most_replays: int, now: datetime.datetime
-) -> Message:
+    letter: HttpEvent, *, retries: int, most_replays: int, now: datetime.datetime
+) -> AmqpMessage:
     """Return the message to store for a dead letter. `retries` is the delivery's retry count.
 
     An event that fails again after the maximum number of replays is poison, and is routed to a separate
     queue.
     """
-    reason = letter.reason
-    is_poison = letter.replays >= most_replays and not is_overflow(letter.cause, retries)
+    reason = reason_of_failure(letter.attributes)
+    is_poison = replay_count(letter.attributes) >= most_replays and not is_overflow(
+        cause_of(letter.attributes), retries
+    )
     death_headers: dict[str, str | int] = {
         "x-death-reason": reason,
         "x-death-count": retries if reason == RETRIES_EXHAUSTED else 0,
@@ -304,7 +215,7 @@ def to_stored_message(
         {} if letter.structured else {f"ce-{name}": text for name, text in letter.attributes.items()}
     )
     content_type_header = {"content-type": letter.content_type} if letter.content_type else {}
-    return Message(
+    return AmqpMessage(
         routing_key=_routing_key(letter, POISON_KEY if is_poison else WAITING_KEY),
         message_id=_short_string(letter.attributes["id"]),
         content_type=_short_string(letter.content_type),
@@ -314,7 +225,7 @@ def to_stored_message(
     )
 
 
-def _routing_key(dead_letter: DeadLetter, queue_prefix: str) -> str:
+def _routing_key(dead_letter: HttpEvent, queue_prefix: str) -> str:
     """Return the queue prefix plus the event type without its namespace, as in `dlq.build.start`."""
     event_type = dead_letter.attributes["type"]
     for prefix in _PREFIXES:
@@ -327,34 +238,11 @@ def shorten_routing_key(key: str) -> str:
     return key.encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
 
 
-def structured_attributes(body: bytes) -> dict[str, str]:
-    """Return the attributes of a structured event. Empty if the body is not a structured event."""
-    try:
-        document: Any = json.loads(body) if len(body) <= MAX_DECODED_BYTES else _read_scalars(body)
-    except (ValueError, RecursionError):
-        return {}
-    if not isinstance(document, dict):
-        return {}
-    return {
-        name: str(value).encode("utf-8", "replace").decode()
-        for name, value in document.items()
-        if isinstance(value, str | int) and name not in {"data", "data_base64"}
-    }
-
-
-def _read_scalars(body: bytes) -> dict[str, Any]:
-    members = read_members(body).items()
-    return {name: json.loads(text) for name, text in members if name != "data" and text[:1] not in b"[{"}
-
-
 def _short_string(text: str) -> str | None:
     return text if 0 < len(text.encode()) <= _MAX_SHORT_BYTES else None
 
 
 # Adds Knative's extension attributes for a failed delivery to an event.
-
-_MAX_ERROR_DATA_BYTES: Final = 768
-"""Number of response bytes to store. This is 1024 characters in base64, as in Knative."""
 
 
 def failure_attributes(status: int, destination: str, data: bytes) -> dict[str, str]:
@@ -366,7 +254,7 @@ def failure_attributes(status: int, destination: str, data: bytes) -> dict[str, 
     }
 
 
-def with_failure(letter: DeadLetter, failure: Mapping[str, str]) -> DeadLetter:
+def with_failure(letter: HttpEvent, failure: Mapping[str, str]) -> HttpEvent:
     """Return a dead letter with the `failure` attributes added, according to its content mode."""
     attributes = {**letter.attributes, **failure}
     if not letter.structured:
@@ -386,7 +274,7 @@ def add_failure_attributes(
     Header names are in lower case. Headers that do not belong to the event are dropped. Raises InvalidEvent
     for an event that cannot be stored.
     """
-    dead_letter = parse_dead_letter(headers.items(), body)
+    dead_letter = parse_http_event(headers.items(), body)
     event_headers = {
         name: value
         for name, value in headers.items()
@@ -423,7 +311,7 @@ class ReplayTargetFull(ReplayRejected):
 class DeadLetterStore(Protocol):
     """The dead letter store."""
 
-    async def put(self, message: Message) -> None:
+    async def put(self, message: AmqpMessage) -> None:
         """Return once the message is durably stored. A repeated call stores it twice.
 
         Raises DeadLetterQueueFull or DeadLetterStoreUnavailable.
@@ -471,7 +359,7 @@ class Visit(enum.Enum):
 class SelectedMessage:
     """A dead letter that a session has selected."""
 
-    message: Message
+    message: AmqpMessage
     receipt: Any
     """Identifies the dead letter in the store."""
 
@@ -489,7 +377,7 @@ class ReplayTarget:
 class QueueSession(Protocol):
     """Exclusive access to a queue. When it ends, dead letters that were not removed are requeued."""
 
-    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
+    async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
         """Read all dead letters once. Return the selected ones, and whether the scan was complete.
 
         Every method raises DeadLetterStoreUnavailable.
@@ -498,7 +386,7 @@ class QueueSession(Protocol):
     async def target(self) -> ReplayTarget:
         """Return the state of the replay target."""
 
-    async def replay(self, selected: SelectedMessage, message: Message) -> None:
+    async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
         """Publish an event, then remove its dead letter. Raises ReplayRejected.
 
         After an interruption, the event may be published while its dead letter remains. The next replay is

@@ -23,7 +23,6 @@ from automation.dead_letters.model import (
     DeadLetterQueue,
     DeadLetterQueueFull,
     DeadLetterStoreUnavailable,
-    Message,
     QueueInUse,
     QueueSession,
     ReplayRejected,
@@ -33,6 +32,7 @@ from automation.dead_letters.model import (
     Visit,
     last_death,
 )
+from automation.events.amqp_message import AmqpMessage
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from kn_common.tls import create_client_context
 
@@ -251,7 +251,7 @@ class RabbitmqDeadLetterStore:
         self._settings = settings
         self._connection = ReconnectingConnection(settings.server)
 
-    async def put(self, message: Message) -> None:
+    async def put(self, message: AmqpMessage) -> None:
         """Publish, and return when a quorum of nodes has the message."""
         async with self._translate_errors():
             exchange = self._settings.exchange
@@ -318,7 +318,7 @@ async def _inspect(channel: AbstractChannel, name: str) -> ReplayTarget:
     return ReplayTarget(waiting=result.message_count or 0, takers=result.consumer_count or 0)
 
 
-def to_pika_message(message: Message) -> aio_pika.Message:
+def to_pika_message(message: AmqpMessage) -> aio_pika.Message:
     """Convert a message to aio-pika's type."""
     return aio_pika.Message(
         message.body,
@@ -330,7 +330,7 @@ def to_pika_message(message: Message) -> aio_pika.Message:
     )
 
 
-def _require_publishable(message: Message) -> None:
+def _require_publishable(message: AmqpMessage) -> None:
     """Raise ReplayRejected for a message that would close the connection, and so end all other replays."""
     try:
         properties = to_pika_message(message).properties.marshal()
@@ -398,7 +398,7 @@ class RabbitmqSession:
         self._uses_internal_queue = False
         self._unacknowledged: set[int] = set()
 
-    async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
+    async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
         self._consume_channel = await open_channel(self._connection)
         await self._consume_channel.set_qos(prefetch_count=_MAX_PREFETCH)
         queue = await self._consume_channel.get_queue(self._queue, ensure=True)
@@ -423,7 +423,7 @@ class RabbitmqSession:
         async with await open_channel(self._connection) as channel:
             return await _inspect(channel, self._settings.target_queue)
 
-    async def replay(self, selected: SelectedMessage, message: Message) -> None:
+    async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
         _require_publishable(message)
         async with self._opening:
@@ -480,7 +480,7 @@ class RabbitmqSession:
 class _QueueScan:
     """One pass through a queue: the consumer's callback, and the condition that ends it."""
 
-    def __init__(self, visitor: Callable[[Message], Visit], expected: int) -> None:
+    def __init__(self, visitor: Callable[[AmqpMessage], Visit], expected: int) -> None:
         self.selected: list[SelectedMessage] = []
         self.delivery_tags: set[int] = set()
         """Delivery tags of all messages. Only the selected messages stay in memory."""
@@ -521,11 +521,11 @@ class _QueueScan:
             self.complete = self._remaining <= 0
 
 
-def message_of(incoming: aiormq.abc.DeliveredMessage) -> Message:
+def message_of(incoming: aiormq.abc.DeliveredMessage) -> AmqpMessage:
     """Return a delivery as a Message."""
     properties = incoming.header.properties
     headers: dict[str, Any] = dict(properties.headers or {})
-    return Message(
+    return AmqpMessage(
         routing_key=incoming.routing_key or "",
         message_id=properties.message_id,
         content_type=properties.content_type,

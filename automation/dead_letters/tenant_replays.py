@@ -9,16 +9,17 @@ import json
 from collections.abc import Mapping
 from urllib.parse import unquote
 
-from automation.dead_letters.model import Message, structured_attributes
 from automation.dead_letters.views import NotReplayable
 from automation.errors import EventNotAllowed, InvalidEvent
+from automation.events.amqp_message import AmqpMessage
 from automation.events.field_readers import TENANT_ATTRIBUTE, header_text
 from automation.events.http_binding import HOLDS_EVENTS, is_structured
+from automation.events.http_event import structured_attributes
 from automation.events.tenant_checks import INVOCATION_TYPE, check_tenant_event, read_invoked_function
 from components.manifests.function import START_EVENT
 
 
-def check_replay(event: Message) -> None:
+def check_replay(event: AmqpMessage) -> None:
     """Raise NotReplayable if an event is marked as a tenant's, but could act as more than that."""
     attributes = {name: str(value) for name, value in event.binary_attributes.items()}
     if is_structured(event.content_type):
@@ -39,7 +40,7 @@ def check_replay(event: Message) -> None:
         ) from None
 
 
-def _check_invocation(attributes: Mapping[str, str], event: Message) -> None:
+def _check_invocation(attributes: Mapping[str, str], event: AmqpMessage) -> None:
     """Allow the response with which a durable function starts a run, but only within its tenant."""
     data = event.body
     if is_structured(event.content_type):

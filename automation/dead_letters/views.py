@@ -16,18 +16,17 @@ from automation.dead_letters.model import (
     REJECTION_ATTRIBUTE,
     REPLAY_COUNT_ATTRIBUTE,
     ROUTE_HEADER,
-    Message,
     cause_of,
     is_overflow,
     last_death,
     reason_of,
     replay_count,
-    structured_attributes,
-    with_knative_binding,
 )
 from automation.errors import InvalidEvent
+from automation.events.amqp_message import AmqpMessage, with_knative_binding
 from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
+from automation.events.http_event import structured_attributes
 from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
@@ -187,7 +186,7 @@ class NotReplayable(ValueError):
     """The dead letter holds no valid event and cannot be replayed. The message gives the reason."""
 
 
-def describe(message: Message, *, most_replays: int, has_consumer: bool = False) -> DeadLetterInfo:
+def describe(message: AmqpMessage, *, most_replays: int, has_consumer: bool = False) -> DeadLetterInfo:
     """Return a dead letter's metadata. It is poison once it reaches the replay limit, unless it is overflow.
 
     The consumer rejects overflow while the dead-letter queue is full, and RabbitMQ moves it there later.
@@ -219,7 +218,7 @@ def describe(message: Message, *, most_replays: int, has_consumer: bool = False)
     )
 
 
-def _count_rejections(message: Message) -> int:
+def _count_rejections(message: AmqpMessage) -> int:
     """Return how often in a row RabbitMQ has dead-lettered an event because it was rejected."""
     if "x-death-reason" in message.headers or last_death(message.headers).get("reason") != "rejected":
         return 0
@@ -238,7 +237,7 @@ def _starts_other_tenant(attributes: Mapping[str, str]) -> bool:
     return bool(is_start and tenant and attributes.get("source") != start_source(tenant))
 
 
-def detail(message: Message, info: DeadLetterInfo, now: datetime.datetime) -> dict[str, Any]:
+def detail(message: AmqpMessage, info: DeadLetterInfo, now: datetime.datetime) -> dict[str, Any]:
     """Return the metadata of a dead letter and up to 64 KiB of its body, as JSON.
 
     The body is in `data` if it is UTF-8 text, otherwise in `data_base64`.
@@ -258,7 +257,7 @@ def detail(message: Message, info: DeadLetterInfo, now: datetime.datetime) -> di
     }
 
 
-def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
+def to_replay_message(message: AmqpMessage, info: DeadLetterInfo) -> AmqpMessage:
     """Return the original event with its replay count incremented. Raises NotReplayable.
 
     The ID and source are unchanged. Attributes from delivery and dead-lettering are removed, so that retries
@@ -290,7 +289,7 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
         declared = headers.get("content-type") or headers.get(f"{PREFIX}datacontenttype")
         content_type = str(declared or content_type or "application/json")
         headers |= {PREFIX + name: text for name, text in added.items()} | {"content-type": content_type}
-    return Message(
+    return AmqpMessage(
         routing_key=model.shorten_routing_key(info.routing_key),
         message_id=message.message_id,
         content_type=content_type,
@@ -300,13 +299,13 @@ def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
     )
 
 
-def _attributes(message: Message) -> dict[str, str]:
+def _attributes(message: AmqpMessage) -> dict[str, str]:
     if is_structured(message.content_type):
         return structured_attributes(message.body)
     return {name: str(value) for name, value in with_knative_binding(message).binary_attributes.items()}
 
 
-def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:
+def _dead_letter_id(attributes: Mapping[str, str], message: AmqpMessage) -> str:
     id_fields = [attributes.get(name, "") for name in ("source", "id", "knativeerrordest")]
     seed = "\n".join(id_fields).encode() if any(id_fields) else message.body
     return hashlib.sha256(seed).hexdigest()[:32]

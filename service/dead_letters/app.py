@@ -20,15 +20,18 @@ from automation.dead_letters.model import (
     DeadLetterQueueFull,
     DeadLetterStore,
     DeadLetterStoreUnavailable,
-    Message,
     QueueInUse,
     QueueSessions,
-    parse_dead_letter,
+    cause_of,
+    reason_of_failure,
+    replay_count,
     to_stored_message,
 )
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
 from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.amqp_message import AmqpMessage
+from automation.events.http_event import parse_http_event
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings
 from service.health import Health
@@ -112,7 +115,7 @@ def create_app(settings: Settings) -> Starlette:
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             # Parsed in this process, because the container has no memory for a worker process.
             dead_letter = extract_rejected_event(
-                parse_dead_letter(request.headers.items(), body), request.headers.get("host", "")
+                parse_http_event(request.headers.items(), body), request.headers.get("host", "")
             )
             request.state.context.describe_unread(dead_letter.attributes)
             now, max_replays = datetime.datetime.now(datetime.UTC), settings.rules.most_replays
@@ -120,10 +123,10 @@ def create_app(settings: Settings) -> Starlette:
                 dead_letter, retries=settings.retries, most_replays=max_replays, now=now
             )
             await _put_with_retries(letters, message, settings.patience_seconds)
-        if dead_letter.replays >= max_replays:
+        if replay_count(dead_letter.attributes) >= max_replays:
             metrics.poison.inc()
-        metrics.letters.labels(dead_letter.reason).inc()
-        metrics.causes.labels(dead_letter.cause).inc()
+        metrics.letters.labels(reason_of_failure(dead_letter.attributes)).inc()
+        metrics.causes.labels(cause_of(dead_letter.attributes)).inc()
         if (age := dead_letter.age_seconds(now)) is not None:
             metrics.age.observe(age)
         return Response(status_code=202)
@@ -178,7 +181,7 @@ async def _check_readiness(letters: DeadLetterStore) -> dict[str, str]:
     return {"rabbitmq": "ok"}
 
 
-async def _put_with_retries(letters: DeadLetterStore, message: Message, retry_seconds: float) -> None:
+async def _put_with_retries(letters: DeadLetterStore, message: AmqpMessage, retry_seconds: float) -> None:
     """Store a dead letter. After `retry_seconds` the error is raised, and the sender redelivers."""
     deadline, delay = time.monotonic() + retry_seconds, INITIAL_BACKOFF_SECONDS
     while True:

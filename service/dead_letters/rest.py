@@ -24,10 +24,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
-from automation.dead_letters.model import DeadLetterQueue, DeadLetterStore, Message, structured_attributes
+from automation.dead_letters.model import DeadLetterQueue, DeadLetterStore
 from automation.dead_letters.views import MAX_COUNT, Query, parse_query
 from automation.errors import InvalidEvent
+from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured
+from automation.events.http_event import structured_attributes
 from automation.events.model import Event, Invocation, JobStart
 from automation.events.parser import MUTATING_TYPES, is_custom_type
 from components.manifests.function import START_EVENT
@@ -148,7 +150,7 @@ def _replay_authorizer(request: Request) -> Admit:
     """Return a function that checks whether the request's sender may replay an event."""
     holder: Holder = request.state.holder
 
-    def admit(event: Message) -> None:
+    def admit(event: AmqpMessage) -> None:
         try:
             holder.require(replay_permission(event))
             if holder.tenant:
@@ -172,7 +174,7 @@ def _parse_name(queue: object) -> str:
     return queue
 
 
-def replay_permission(event: Message) -> str:
+def replay_permission(event: AmqpMessage) -> str:
     """Return the permission required to replay an event, parsed as the control plane would parse it.
 
     Only events that can change a function are parsed, because invocations can be large and this process has
@@ -187,7 +189,7 @@ def replay_permission(event: Message) -> str:
     return DEPLOY if parsed is None else required_permission(parsed, again=True)
 
 
-def _require_tenant_replay(event: Message, tenant: str) -> None:
+def _require_tenant_replay(event: AmqpMessage, tenant: str) -> None:
     """Allow only invocations of the tenant's functions and its custom events. Raises AccessDenied.
 
     A replay passes through the Broker, so the control plane does not apply the tenant's restrictions to it.
@@ -203,7 +205,7 @@ def _require_tenant_replay(event: Message, tenant: str) -> None:
         )
 
 
-def _contains_events(event: Message) -> bool:
+def _contains_events(event: AmqpMessage) -> bool:
     """Return whether the Broker would deliver an event's data as separate events."""
     content_type = event.content_type or ""
     data_type = (
@@ -214,7 +216,7 @@ def _contains_events(event: Message) -> bool:
     return data_type.strip().lower().startswith(NESTED_EVENTS_PREFIX)
 
 
-def _parse_event(event: Message) -> Event | None:
+def _parse_event(event: AmqpMessage) -> Event | None:
     """Parse an event as the control plane would. Return None if it is invalid."""
     headers = {name: quote(str(text)) for name, text in event.headers.items() if name.startswith(PREFIX)}
     headers["content-type"] = event.content_type or ""

@@ -7,7 +7,7 @@ import pytest
 
 from automation.calls.custom_events import returned_events
 from automation.calls.start_events import TraceContext
-from automation.dead_letters.model import parse_dead_letter
+from automation.events.http_event import parse_http_event
 from service.console.starter_code import FOLDER as STARTERS
 from tests.runtimes.conftest import by_language, pypi
 from tests.runtimes.process import JSON, PERMANENT, TRACEPARENT, TRANSIENT
@@ -88,7 +88,7 @@ def test_emitted_event_equals_returned_event(function, server):
     assert function.send(PAID | {"attributes": attributes}, **CAUSE).result == "emitted"
     reply = function.send({"returns": {"specversion": "1.0", **PAID, **attributes}}, **CAUSE)
     trace = TraceContext(correlation_id="c-1", traceparent=TRACEPARENT, tracestate="a=1")
-    (message,) = returned_events(parse_dead_letter(reply.headers.items(), reply.body), trace)
+    (message,) = returned_events(parse_http_event(reply.headers.items(), reply.body), trace)
     (emitted,), returned = server.events, json.loads(message.body)
     assert emitted["id"] != returned["id"]
     assert emitted.items() >= INHERITED.items()

@@ -15,7 +15,7 @@ from automation.calls.subscribers import Subscription
 from automation.consumer import amqp_frames, messages
 from automation.dead_letters import model, views
 from automation.errors import InvalidEvent
-from automation.events import size_limits
+from automation.events import http_event, size_limits
 from automation.events.model import FunctionId
 from automation.events.size_limits import MAX_API_BYTES, MAX_DATA_BYTES, MAX_EVENT_BYTES
 from kn_lambda.platform_code import ROOT
@@ -65,7 +65,7 @@ def deliver(message):
 
 
 def fail_and_replay(message):
-    letter = model.parse_dead_letter(messages.request_headers(message).items(), message.body)
+    letter = http_event.parse_http_event(messages.request_headers(message).items(), message.body)
     failed = model.with_failure(letter, model.failure_attributes(422, "http://mail.test/", b"x" * 5000))
     stored = model.to_stored_message(failed, retries=5, most_replays=3, now=NOW)
     amqp_frames.encode_publish(stored, "dead-letters")
@@ -127,7 +127,7 @@ def test_subscriber_of_a_large_rejection_gets_it_without_the_rejected_event():
 )
 def test_large_event_that_cannot_be_delivered_is_rejected_permanently(make_event, problem):
     with pytest.raises(InvalidEvent, match=problem):
-        start_event_of(parse(make_event(), model.parse_dead_letter))
+        start_event_of(parse(make_event(), http_event.parse_http_event))
 
 
 @cases(

@@ -15,8 +15,9 @@ from automation.calls.custom_events import CustomEventRouter, to_invocation
 from automation.calls.delayed_events import DelayedEvents, allow_all
 from automation.calls.start_events import TraceContext, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription
-from automation.dead_letters.model import is_retryable_status, parse_dead_letter
+from automation.dead_letters.model import is_retryable_status
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.http_event import parse_http_event
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
 from automation.outbox.outbox import EventRejected
@@ -53,7 +54,7 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
     )
     with contextlib.closing(events):
         try:
-            return await events.route(parse_dead_letter(message[0].items(), message[1]), TRACE), broker.sent
+            return await events.route(parse_http_event(message[0].items(), message[1]), TRACE), broker.sent
         except DependencyUnavailable:
             assert broker.sent == []
             raise
@@ -214,7 +215,7 @@ def parse_via_wrapper(headers, body):
 def test_direct_and_wrapped_events_start_same_run(headers, body):
     names = ("function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata")
     fields = attrgetter(*names, "meta.id", "meta.source", "meta.type")
-    assert fields(to_invocation(parse_dead_letter(headers.items(), body), META)) == fields(
+    assert fields(to_invocation(parse_http_event(headers.items(), body), META)) == fields(
         parse_via_wrapper(headers, body)
     )
 
@@ -231,4 +232,4 @@ def test_direct_and_wrapped_events_start_same_run(headers, body):
 )
 def test_rejects_event_without_function_or_data(message, why):
     with pytest.raises(InvalidEvent, match=why):
-        to_invocation(parse_dead_letter(message[0].items(), message[1]), META)
+        to_invocation(parse_http_event(message[0].items(), message[1]), META)

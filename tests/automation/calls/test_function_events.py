@@ -9,11 +9,11 @@ from automation.calls.custom_events import returned_events
 from automation.calls.function_events import check_event
 from automation.calls.start_events import TraceContext
 from automation.calls.subscribers import Subscribers, Subscription
-from automation.dead_letters.model import parse_dead_letter
 from automation.errors import EventNotAllowed, InvalidEvent
 from automation.events.event_rules import RESPONSE_TYPES
 from automation.events.field_readers import tenant_of
 from automation.events.http_binding import BATCH, STRUCTURED
+from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX, TYPES
 from tests.automation.tables import cases, expect_error
@@ -37,7 +37,7 @@ def structured(**attributes):
 def checked(message, *, is_response=False):
     """Return the event as the next receiver reads it."""
     headers, body = check_event(FUNCTION, *message, is_response=is_response)
-    return parse_dead_letter(headers.items(), body)
+    return parse_http_event(headers.items(), body)
 
 
 @cases(binary, structured)

@@ -9,7 +9,7 @@ import pytest
 from pamqp import commands, header
 
 from automation.consumer import amqp_frames as frames
-from automation.dead_letters.model import Message
+from automation.events.amqp_message import AmqpMessage
 from tests.automation.factories import NOW
 
 TIME = NOW.replace(microsecond=0)
@@ -17,7 +17,7 @@ VALUES = ["", "text", "é" * 300, True, -7, 2**40, TIME, ["a", 1], {"inner": "x"
 
 
 def random_message(rng):
-    return Message(
+    return AmqpMessage(
         routing_key=rng.choice(["", "order.paid", "é" * 127]),
         message_id=rng.choice([None, "id-1"]),
         content_type=rng.choice([None, "text/plain"]),

@@ -17,9 +17,10 @@ from automation.consumer.messages import event_attributes, reply_message, reques
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.consumer.routes import Routes
-from automation.dead_letters.model import Message, parse_dead_letter
 from automation.errors import DependencyUnavailable
+from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import STRUCTURED
+from automation.events.http_event import parse_http_event
 from automation.events.parser import parse
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
@@ -40,7 +41,7 @@ ROUTES = Routes(service_url=SERVICE_URL, service_types=frozenset({BUILD, START["
 def message(content_type=None, headers=None, body=b"{}"):
     """Return a message with a content type as its property, and these headers."""
     defaults = {"routing_key": "order.paid", "message_id": None, "timestamp": None}
-    return Message(content_type=content_type, headers=EVENT | (headers or {}), body=body, **defaults)
+    return AmqpMessage(content_type=content_type, headers=EVENT | (headers or {}), body=body, **defaults)
 
 
 def create_replica(routes, publisher):
@@ -90,7 +91,7 @@ def test_reads_structured_and_encoded_attributes():
 async def test_publishes_by_type_or_asks_for_resend():
     publisher = AsyncMock(**{"publish.side_effect": [None, OSError("reset"), QueueFull()]})
     event, ingress = (
-        parse_dead_letter(EVENT.items(), b"{}"),
+        parse_http_event(EVENT.items(), b"{}"),
         Ingress(create_replica(ROUTES, publisher), "events"),
     )
     await ingress.publish(event)
@@ -147,7 +148,7 @@ def test_routes_invocation_to_sanitized_function_host():
     sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
     call = start_event(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
     event = event_attributes(
-        to_amqp_message(parse_dead_letter([("content-type", call.content_type)], call.body), NOW)
+        to_amqp_message(parse_http_event([("content-type", call.content_type)], call.body), NOW)
     )
     assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
     assert urls(event) == [SERVICE_URL, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]

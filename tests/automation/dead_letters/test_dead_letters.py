@@ -14,10 +14,11 @@ from aio_pika.exceptions import ConnectionClosed, DeliveryError
 from automation.dead_letters import model, rabbitmq, views
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings, extract_rejected_event
 from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
-from automation.dead_letters.model import Visit, parse_dead_letter
+from automation.dead_letters.model import Visit
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
+from automation.events.http_event import parse_http_event
 from automation.events.parser import MUTATING_TYPES
 from automation.events.size_limits import MAX_STORED_ATTRIBUTES_BYTES
 from components.manifests.function import START_EVENT
@@ -29,12 +30,12 @@ EVENT = {"specversion": "1.0", "id": "e-1", "source": "network.notifi.acme", "ty
 
 def binary(body=b"", headers=None, **attributes):
     named = {f"ce-{name}": text for name, text in (EVENT | attributes).items() if text is not None}
-    return parse_dead_letter((named | (headers or {})).items(), body)
+    return parse_http_event((named | (headers or {})).items(), body)
 
 
 def structured(body=None, **attributes):
     body = json.dumps(EVENT | attributes).encode() if body is None else body
-    return parse_dead_letter([("content-type", STRUCTURED)], body)
+    return parse_http_event([("content-type", STRUCTURED)], body)
 
 
 def stored(letter, now=NOW):
@@ -68,7 +69,7 @@ def test_stores_any_body_with_valid_routing_key(body, content_type, type):
     (partial(binary, subject="s" * MAX_STORED_ATTRIBUTES_BYTES), "exceeds the limit of 81920"),
 )
 def test_rejects_invalid_or_oversized_event(make, reported):
-    with pytest.raises(InvalidEvent, match="invalid dead letter") as caught:
+    with pytest.raises(InvalidEvent, match="invalid event") as caught:
         make()
     assert reported in caught.value.details[0]
 
@@ -198,7 +199,7 @@ def test_replay_keeps_content_type_and_time():
         assert message.content_type == message.headers["content-type"] == sent
     for mode, time in itertools.product((binary, structured), ({}, {"time": "2026-01-30T09:00:00Z"})):
         message = replayed(mode(**time))
-        again = parse_dead_letter(((name, str(text)) for name, text in message.headers.items()), message.body)
+        again = parse_http_event(((name, str(text)) for name, text in message.headers.items()), message.body)
         assert again.attributes["time"] == time.get("time", NOW.isoformat())
 
 

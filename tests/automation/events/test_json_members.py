@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.dead_letters.model import structured_attributes
+from automation.events.http_event import structured_attributes
 from automation.events.json_members import MAX_DECODED_BYTES, read_members, replace_members
 from tests.automation.tables import cases
 
