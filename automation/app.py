@@ -11,22 +11,26 @@ from typing import Any, Final, cast
 
 from automation import audit_log, event_admission, event_processor, secret_rotation
 from automation.adapters.kubernetes.task_cursor import DRIFT
-from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
-from automation.background.environment_checks import ReadinessChecks
+from automation.background.drift_checker import DriftChecker
 from automation.background.health_monitor import HealthMonitor
 from automation.background.log_collector import FunctionLogCollector
+from automation.background.readiness_checks import ReadinessChecks
+from automation.background.restoration import Action, Restoration, Restorer
 from automation.background.task_failures import SharedTaskFailures
 from automation.backlogs import Backlogs, FunctionQueues
-from automation.builds.history import BuildQueries
-from automation.builds.revision_code import CodeArchive
+from automation.builds.queries import BuildQueries
+from automation.builds.uploads import CodeArchive
 from automation.calls import delayed_events
 from automation.calls.custom_events import CustomEventRouter
 from automation.calls.event_sources import EventSenders
 from automation.calls.invocation_handler import InvocationHandler
-from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations
+from automation.calls.invoker import Invoker
+from automation.calls.process_exits import ProcessExits
+from automation.calls.signed_invocations import SignedInvocations
 from automation.calls.state_cache import InvocationStateCache
 from automation.calls.statistics import InvocationStatistics
-from automation.calls.subscribers import Subscribers, SubscriptionWatcher
+from automation.calls.subscribers import Subscribers
+from automation.calls.subscription_watcher import SubscriptionWatcher
 from automation.dependencies import Dependencies
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
@@ -56,13 +60,14 @@ from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEn
 from automation.functions.plan_summary import SummaryLine
 from automation.functions.state import FunctionState
 from automation.live_status import LiveStatus
-from automation.logs.queries import CorrelatedLogs, FunctionLogs
-from automation.logs.sources import BucketLogStore
+from automation.logs.event_logs import CorrelatedLogs
+from automation.logs.queries import FunctionLogs
+from automation.logs.stored_logs import BucketLogStore
 from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
 from automation.outbox import cloudevents
 from automation.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
-from automation.provenance import ProvenanceQueries
+from automation.provenance.store import ProvenanceQueries
 from automation.resources import Resources
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes

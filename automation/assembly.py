@@ -33,28 +33,23 @@ from functools import partial
 from automation import audit_log, secret_rotation
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
-from automation.background.environment_checks import (
-    POLICIES,
-    POLICY_SECONDS,
-    TOPOLOGY,
-    TOPOLOGY_SECONDS,
-    NetworkPolicyCheck,
-    TopologyRetries,
-)
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
 from automation.background.image_cleanup import ImageCleanup
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
+from automation.background.network_policy_check import POLICIES, POLICY_SECONDS, NetworkPolicyCheck
 from automation.background.task_failures import SHARE_SECONDS
-from automation.builds.queue import BuildStarter
+from automation.background.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, TopologyRetries
+from automation.builds.build_starts import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
 from automation.calls import delayed_events
 from automation.calls.custom_events import MAX_CONCURRENT_DELIVERIES
-from automation.calls.invoker import PROCESS_EXIT_POLL_SECONDS
-from automation.calls.job_runs import RUN_SECONDS, JobRunWatcher
-from automation.calls.messages import SchedulerCallbacks
-from automation.calls.statistics import POLL_SECONDS as SAMPLE_SECONDS
-from automation.calls.statistics import InvocationCounter, StatisticsSource
+from automation.calls.job_results import RUN_SECONDS, JobRunWatcher
+from automation.calls.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
+from automation.calls.local_statistics import InvocationCounter
+from automation.calls.process_exits import PROCESS_EXIT_POLL_SECONDS
+from automation.calls.scheduler_results import SchedulerCallbacks
+from automation.calls.statistics import StatisticsSource
 from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
@@ -97,7 +92,7 @@ def assemble(deps: Dependencies) -> Automation:
 def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Dependencies:
     """Return the clients of the external systems in the settings."""
     # Imported here, because the adapters load boto3, which is slow.
-    from automation.adapters import engine_factory, registries
+    from automation.adapters import ecr, engine_factory
     from automation.adapters.http import event_sinks
     from automation.adapters.http.dead_letters import HttpDeadLetterSink
     from automation.adapters.http.delivery_reports import HttpDeliveryReports
@@ -113,9 +108,10 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
     from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
     from automation.adapters.kubernetes.workloads import KubernetesWorkloads
-    from automation.adapters.observability import Loki, PrometheusCalls
+    from automation.adapters.loki import Loki
+    from automation.adapters.prometheus import PrometheusCalls
     from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
-    from automation.builds import preparation
+    from automation.builds import wrappers
 
     scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
     prometheus, broker_uri = settings.functions.prometheus_uri, settings.delivery.broker_uri
@@ -128,11 +124,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         resources=resources,
         settings=settings,
         tracer=tracer,
-        wrappers=preparation.read_wrappers(settings.runtimes_folder),
+        wrappers=wrappers.read_wrappers(settings.runtimes_folder),
         stacks=stacks,
         store=resources.add(S3Store(settings)),
         objects=objects,
-        images=resources.add(registries.create(settings)),
+        images=resources.add(ecr.create(settings)),
         builds=resources.add(KubernetesBuilds(settings)),
         build_logs=resources.add(KubernetesBuildLogs(settings)),
         services=resources.add(KubernetesRollouts(settings)),
@@ -169,7 +165,8 @@ def _create_statistics_source(settings: AutomationSettings) -> StatisticsSource 
 
     This is Prometheus if it is configured. Otherwise, the local platform scrapes the function pods.
     """
-    from automation.adapters.observability import PodMetrics, PrometheusHistory
+    from automation.adapters.pod_metrics import PodMetrics
+    from automation.adapters.prometheus import PrometheusHistory
 
     if settings.functions.prometheus_uri:
         return PrometheusHistory(settings.functions.prometheus_uri, settings.namespace)

@@ -13,10 +13,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import FunctionId, Kind, OutboxEvent
+from automation.events.model import FunctionId
+from automation.events.outbox_events import Kind, OutboxEvent
 from automation.events.types import TYPE_PREFIX
 from automation.outbox import cloudevents
-from automation.outbox.outbox import EventRejected, GuardedSink
+from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
 from automation.requesters import requester

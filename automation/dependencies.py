@@ -12,29 +12,34 @@ from typing import Final, Protocol
 from automation.approval_gate_tracker import ApprovalGates
 from automation.background.image_cleanup import Workloads
 from automation.backlogs import DeliveryReports
-from automation.builds.archive import Archive, BuiltImages, OwnImages
+from automation.builds.archive import Archive
+from automation.builds.build_starts import BuildSlots
+from automation.builds.built_images import BuiltImages, OwnImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
-from automation.builds.queue import BuildQueueReader, BuildSlots
+from automation.builds.queue import BuildQueueReader
 from automation.builds.revision_code import RevisionCodeStore
 from automation.calls.custom_events import DeadLetterSink
+from automation.calls.function_triggers import FunctionTriggers
 from automation.calls.invoker import FunctionClient
-from automation.calls.job_runs import JobCluster, JobRuns
-from automation.calls.messages import SchedulerCallbacks
+from automation.calls.job_queue import JobCluster
+from automation.calls.job_runs import JobRuns
+from automation.calls.scheduler_results import SchedulerCallbacks
 from automation.calls.statistics import StatisticsSource
-from automation.calls.subscribers import SubscriptionSource
+from automation.calls.subscription_watcher import SubscriptionSource
 from automation.compat.replicas import ReplicaLister
-from automation.durable.journal import OpenRuns
+from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId
 from automation.function_secrets import SecretStorage
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.names import FunctionNames
 from automation.functions.state import FunctionState
-from automation.logs.sources import CollectedLogs, PodLogs
+from automation.logs.sources import PodLogs
+from automation.logs.stored_logs import CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
-from automation.outbox.outbox import EventSink, Outbox
+from automation.outbox.outbox import Outbox
+from automation.outbox.sinks import EventSink
 from automation.pending_plan_index import PendingPlanIndex
-from automation.periodic_tasks import TaskCursor
 from automation.planner import Planner
 from automation.ports import (
     NULL_TRACER,
@@ -47,14 +52,14 @@ from automation.ports import (
     Topology,
     Tracer,
 )
-from automation.provenance import ProvenanceRecorder
+from automation.provenance.store import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
 from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.storage import StorageQuota
 from automation.renewals import Renewals
 from automation.resources import Resources
-from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
+from automation.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
@@ -63,6 +68,7 @@ from automation.secret_owners import SecretOwners
 from automation.settings import AutomationSettings
 from automation.stage_expiries import Expiries
 from automation.stored_tokens import TokenStorage
+from automation.task_leases import TaskCursor
 from kn_common.state_storage.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0

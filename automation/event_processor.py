@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final
 
 from automation import event_admission, planner, public_probe
-from automation.builds import history, preparation
+from automation.builds import preparation, spans
 from automation.builds.preparation import PreparedContext
 from automation.compat import replicas
 from automation.dependencies import Dependencies
@@ -39,7 +39,7 @@ from automation.function_stacks.records import Record
 from automation.functions import (
     access,
     approval_policy,
-    build_transitions,
+    build_results,
     public_access,
     quota_usage,
     reused_images,
@@ -414,7 +414,7 @@ def _verify_build_result(
     If the registry cannot confirm the image, the build's approval does not cover it. Raises
     DependencyUnavailable, also if the image is not in the registry yet.
     """
-    build = build_transitions.awaited_build(state, event)
+    build = build_results.awaited_build(state, event)
     if build is None:
         return state, event
     pushed = images.find(build.image)
@@ -606,6 +606,6 @@ def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> N
             raise
     for observer in deps.observers:
         observer.after(record.state, state, change.event)
-    history.record_spans(deps.tracer, record.state, state, change.event, change.now)
+    spans.record_spans(deps.tracer, record.state, state, change.event, change.now)
     if deps.outbox:
         deps.outbox.schedule_recorded(record.stack, state)

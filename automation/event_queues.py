@@ -21,7 +21,7 @@ from typing import Final
 from automation.errors import DependencyUnavailable, DeployFailed, OutOfOrder, PlatformError, Saturated
 from automation.events.model import BuildStart, EventMeta, FunctionEvent, FunctionId, Reply
 from automation.functions import replies
-from automation.functions.transition import DUPLICATE_CACHE_SECONDS
+from automation.functions.duplicates import DUPLICATE_CACHE_SECONDS
 from automation.ports import NULL_TRACER, Tracer
 from automation.requesters import requester
 from automation.threads import FairSemaphore

@@ -12,8 +12,9 @@ from typing import Any, Final, TypeVar
 
 from automation.backlogs import Backlogs
 from automation.builds.queue import BuildQueueReader
-from automation.calls.invoker import ProcessExits
+from automation.calls.function_triggers import FunctionTriggers
 from automation.calls.job_runs import JobRuns
+from automation.calls.process_exits import ProcessExits
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -33,7 +34,7 @@ from automation.functions.status import Observed, Status, add_address_problem, m
 from automation.ports import DeploymentEngine
 from automation.public_addresses import PublicAddresses
 from automation.requesters import requester
-from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver
+from automation.rollout_watcher import InvocationMetrics, RolloutObserver
 from automation.runs.outcomes import OutcomeQuery, RecentOutcomes
 from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.runs.store import MAX_LIMIT, Failures, Runs

@@ -16,14 +16,14 @@ from itertools import islice, takewhile
 from typing import Any, Final, NamedTuple
 
 from automation.errors import PlatformError
-from automation.events.field_readers import Syntax
 from automation.events.model import FunctionId
+from automation.events.string_formats import Syntax
 from automation.function_stacks import function_list, records
 from automation.functions import approval_policy
 from automation.functions.approval_policy import REJECTED
+from automation.functions.duplicates import SUPERSEDED
 from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
-from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, ObjectStore
 from automation.secret_changes import SecretChangeStore
 from kn_common.state_storage.system import REAL, System

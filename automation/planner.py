@@ -17,7 +17,7 @@ from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.calls.job_runs import max_concurrent_jobs
 from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
-from automation.durable.journal import OpenRuns
+from automation.durable.open_runs import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
     BuildComplete,
@@ -45,11 +45,11 @@ from automation.functions.plan_model import (
     Demand,
     FileChange,
     PendingApproval,
-    Permission,
     Plan,
     Step,
     service_demand,
 )
+from automation.functions.plan_permissions import Permission
 from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision

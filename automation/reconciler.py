@@ -12,7 +12,7 @@ import datetime
 from collections.abc import Callable
 from typing import Final
 
-from automation.calls.job_runs import JobCluster
+from automation.calls.job_queue import JobCluster
 from automation.events.model import FunctionId
 from automation.function_stacks.objects import JOB
 from automation.functions.inputs import Observation, Reconcile

@@ -13,10 +13,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from automation.calls.job_runs import JobCluster
+from automation.calls.job_queue import JobCluster
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions import pod_status
+from automation.functions import job_status, pod_status
 from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.program import history_settings_of, replay_test_job_name
@@ -24,7 +24,8 @@ from automation.functions.replay_verdicts import Verdict, group_findings, summar
 from automation.functions.state import FunctionState
 from automation.functions.texts import subject_of
 from automation.periodic_tasks import Isolated
-from automation.runs.invocation_history import InvocationHistory, InvocationRecord, select_samples
+from automation.runs.invocation_history import InvocationHistory
+from automation.runs.invocation_records import InvocationRecord, select_samples
 from automation.runs.record import user_frames
 from automation.settings import AutomationSettings
 from components.manifests import replay_test as manifests
@@ -171,7 +172,7 @@ class ReplayTestWatcher:
                 if pod
                 else self._cluster.rejection_reason(name)
             )
-        if not reason and pod_status.job_end(job):
+        if not reason and job_status.job_end(job):
             reason = f"it did not finish within {manifests.DEADLINE_SECONDS // 60} minutes"
         return Verdict(failure=summarize_failure(f"{NOT_RUN_PREFIX}{reason}")) if reason else None
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.adapters.s3 import S3Store
-from automation.builds import preparation
+from automation.builds import wrappers
 from automation.ports import ObjectLocation
 from automation.settings import AutomationSettings
 from automation.source import build_context
@@ -121,7 +121,7 @@ class ContextBuilder:
             context_bucket=CONTEXTS,
         )
         self._settings = settings
-        self._wrappers = preparation.read_wrappers(settings.runtimes_folder)
+        self._wrappers = wrappers.read_wrappers(settings.runtimes_folder)
         self.store = S3Store(settings)
 
     def make(self, parser: str) -> int:

@@ -18,8 +18,8 @@ from typing import Final
 
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
 from automation.background.log_collector import FunctionLogCollector
-from automation.calls.invoker import ProcessExits
-from automation.logs.sources import BucketLogStore
+from automation.calls.process_exits import ProcessExits
+from automation.logs.stored_logs import BucketLogStore
 from benchmarks import pod_api_server
 from benchmarks.measure import Measured, options, publish
 from kn_common.state_storage.system import REAL

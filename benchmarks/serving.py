@@ -21,10 +21,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from automation.builds import preparation
+from automation.builds import wrappers
 from automation.source import build_context
 from automation.source.code import in_memory
-from automation.source.language_versions import Toolchain
+from automation.source.dockerfile_parts import Toolchain
 from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import options, publish
 from benchmarks.runtimes import BARE
@@ -138,7 +138,7 @@ def write_context(folder: Path, language: str, files: Mapping[str, bytes]) -> Pa
     tools = Toolchain(
         base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
     )
-    wrapper = preparation.read_wrapper(ROOT / "runtimes" / language / "wrapper")
+    wrapper = wrappers.read_wrapper(ROOT / "runtimes" / language / "wrapper")
     context = build_context.assemble(
         code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
     )

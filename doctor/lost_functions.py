@@ -15,17 +15,17 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final
 
-from automation.adapters import engine_factory, registries
+from automation.adapters import ecr, engine_factory
 from automation.adapters.s3 import S3Store
-from automation.background.drift_checker import Restorer
+from automation.background.restoration import Restorer
 from automation.builds.revision_code import RevisionCodeStore
+from automation.calls.function_triggers import FunctionTriggers
 from automation.dependencies import utc_now
 from automation.errors import FunctionUnknown, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.plan_model import Step
-from automation.rollout_watcher import FunctionTriggers
 from automation.settings import AutomationSettings
 from components.manifests.service import NAME
 from doctor import object_storage
@@ -95,7 +95,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
 
     Raises PlatformError.
     """
-    engine, store, registry = engine_factory.create(settings), S3Store(settings), registries.create(settings)
+    engine, store, registry = engine_factory.create(settings), S3Store(settings), ecr.create(settings)
     restorer = Restorer(
         lambda function: records.read(engine, function).state,
         RevisionCodeStore(store, settings),

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME as CONFIGMAP
-from automation.background.environment_checks import ENFORCED, IGNORED, POLICIES
+from automation.background.network_policy_check import ENFORCED, IGNORED, POLICIES
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from automation.background.environment_checks import IGNORED
+from automation.background.network_policy_check import IGNORED
 from automation.errors import PlatformError
 from automation.events.configuration import SecretVariable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId

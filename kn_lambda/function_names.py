@@ -29,7 +29,7 @@ _SOURCE_FOLDERS: Final = ("src", "lib", "dist", "build")
 
 def name_error(name: str) -> str:
     """Return why a string is not a valid function or tenant name, or "" if it is valid."""
-    from automation.events.field_readers import NAME
+    from automation.events.function_ids import NAME
 
     return "" if NAME.accepts(name) else f"invalid name {name!r}; allowed: {NAME.allowed}"
 
@@ -53,7 +53,7 @@ def qualify_name(name: str, settings: "Settings") -> str:
 
 def qualify_tenant(tenant: str, settings: "Settings") -> str:
     """Return a tenant's ID in the selected stage, unless it already names a stage. Raises CommandError."""
-    from automation.events.field_readers import TENANT_ID
+    from automation.events.function_ids import TENANT_ID
     from components import naming, stages
 
     owner, stage = stages.split_tenant(tenant)

@@ -118,19 +118,23 @@ class Output:
         """Format an RFC 3339 timestamp as an age. If output is not a terminal, return it unchanged."""
         if not moment or not self.out.isatty():
             return moment or ""
-        from automation.functions import texts
+        from automation.functions import time_texts
 
-        return texts.format_age(moment, datetime.now(UTC))
+        return time_texts.format_age(moment, datetime.now(UTC))
 
     def format_time(self, moment: str | None) -> str:
         """Format an RFC 3339 timestamp as a relative time, or as an absolute time outside a terminal."""
         if not moment or not self.out.isatty():
             return truncate_to_seconds(moment)
-        from automation.functions import texts
+        from automation.functions import time_texts
 
         now = datetime.now(UTC)
         is_future = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
-        return texts.format_future_time(moment, now) if is_future else texts.format_past_time(moment, now)
+        return (
+            time_texts.format_future_time(moment, now)
+            if is_future
+            else time_texts.format_past_time(moment, now)
+        )
 
 
 def sanitize(text: object) -> str:

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from automation.source.go_files import imports_of, module_path
 from automation.source.handler_files import InvalidManifest, is_support_file
-from automation.source.nodejs_project import IMPORT, TYPE_IMPORT
+from automation.source.typescript import IMPORT, TYPE_IMPORT
 from kn_common import textfiles
 from kn_common.textfiles import json_comments
 from kn_lambda.function_folders import PROJECT_FILES

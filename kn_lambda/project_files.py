@@ -25,7 +25,7 @@ from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.handler_files import is_support_file, package_main
 from automation.source.limits import parent_folders
-from automation.source.nodejs_project import build_script_name
+from automation.source.nodejs_build_scripts import build_script_name
 from kn_lambda import function_folders, gitignore
 from kn_lambda.durable_functions import file_with_sdk
 from kn_lambda.errors import CommandError, Exit

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from shlex import quote
 from typing import Any, Final
 
-from automation.functions import texts
+from automation.functions import texts, time_texts
 from components import stages
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
@@ -47,7 +47,7 @@ def status_message(run: Json) -> str:
         return f"earlier error: {message}"
     next_attempt = run.get("next_try_at")
     return (
-        f"next attempt {texts.format_future_time(next_attempt, datetime.now(UTC))}: {message}"
+        f"next attempt {time_texts.format_future_time(next_attempt, datetime.now(UTC))}: {message}"
         if next_attempt
         else message
     )
@@ -65,7 +65,7 @@ def summarize_invocation(run: Json) -> str:
 
 def format_duration(run: Json) -> str:
     """Format the duration of a run's last invocation, or return "" if it is unknown."""
-    return "" if run.get("duration_ms") is None else texts.format_duration(run["duration_ms"] / 1000)
+    return "" if run.get("duration_ms") is None else time_texts.format_duration(run["duration_ms"] / 1000)
 
 
 def format_similar_failures(run: Json) -> str:
@@ -147,7 +147,7 @@ def _format_trace(trace: Json) -> Iterator[str]:
             + (" (parent uncertain)" if run["parent_is_ambiguous"] else "")
             + (" (this run)" if run["selected"] else ""),
             run["id"][:RUN_CHARACTERS],
-            f"+{texts.format_duration(run['offset_ms'] / 1000)}",
+            f"+{time_texts.format_duration(run['offset_ms'] / 1000)}",
             format_duration(run),
             run["attempts"],
             texts.display_term(run["state"]),

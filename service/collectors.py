@@ -13,8 +13,9 @@ from prometheus_client.registry import Collector
 from automation.background.health_monitor import HealthMonitor
 from automation.durable.runs import DurableMetrics
 from automation.events.model import FunctionId
-from automation.events.model import Kind as EventKind
-from automation.outbox.outbox import OUTCOMES, OutboxStats
+from automation.events.outbox_events import Kind as EventKind
+from automation.outbox.outbox import OutboxStats
+from automation.outbox.sinks import OUTCOMES
 from automation.periodic_tasks import PeriodicTask
 from components.settings.tenant_quotas import Quota
 

@@ -19,9 +19,10 @@ from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterRe
 from automation.adapters.http.failures import describe_response
 from automation.app import Automation
 from automation.calls.start_events import start_event_id
-from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
+from automation.dead_letters.causes import SUBSCRIBER_DOWN
+from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
-from automation.dead_letters.views import MAX_COUNT
+from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER

@@ -13,7 +13,7 @@ from starlette.responses import Response
 
 from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient
-from automation.dead_letters.model import status_with_cause
+from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER

@@ -19,11 +19,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation import large_payloads
 from automation.calls import routing_decisions
-from automation.calls.custom_events import CustomEventRouter, to_invocation
+from automation.calls.custom_events import CustomEventRouter
+from automation.calls.durable_starts import to_invocation
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.calls.start_events import TraceContext
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import header_text, tenant_of
+from automation.events.field_readers import header_text
+from automation.events.function_ids import tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
 from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import EventMeta, FunctionId

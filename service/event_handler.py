@@ -11,9 +11,11 @@ from typing import Final
 
 from automation import large_payloads
 from automation.app import Automation
-from automation.calls.messages import response_json
+from automation.calls.responses import response_json
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import header_attributes, tenant_of
+from automation.events.field_readers import header_attributes
+from automation.events.function_ids import tenant_of
+from automation.events.json_text import to_json_text
 from automation.events.model import (
     Batch,
     BuildComplete,
@@ -24,7 +26,6 @@ from automation.events.model import (
     FunctionEvent,
     Reply,
     ResponseEvent,
-    to_json_text,
 )
 from automation.events.parser import NOTICE_TYPES, metric_label
 from automation.functions import replies

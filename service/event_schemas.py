@@ -7,9 +7,10 @@ from starlette.responses import Response
 
 from automation import large_payloads, schemas
 from automation.errors import InvalidEvent
+from automation.events.data_versions import BUILD_START, convert
 from automation.events.field_readers import format_value
-from automation.events.model import to_json_text
-from automation.events.types import BUILD_START, TYPES, convert
+from automation.events.json_text import to_json_text
+from automation.events.types import TYPES
 from service import asyncapi, openapi, strict_json
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound

@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry, Counter
 
 from automation.errors import BacklogFull, DependencyUnavailable, Fault, PlatformError, Saturated
 from automation.event_queues import Stats
+from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -23,7 +24,7 @@ from automation.events.model import (
     FunctionId,
     Reply,
 )
-from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS, metric_label
+from automation.events.parser import ACCEPTED_TYPES, metric_label
 from automation.functions.approval_policy import PENDING_APPROVAL
 from automation.functions.replies import REFUSED
 from components.manifests.function import START_EVENT

@@ -20,9 +20,10 @@ from starlette.requests import Request
 
 from automation import large_payloads
 from automation.adapters.http.dead_letters import HttpDeadLetterSink
-from automation.dead_letters.model import add_failure_attributes, failure_attributes, is_retryable_status
+from automation.dead_letters.causes import is_retryable_status
+from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import InvalidEvent, PlatformError
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 from automation.requesters import requester
 from automation.threads import FairExecutor
 from service.logs import fields

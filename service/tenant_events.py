@@ -9,7 +9,8 @@ from dataclasses import replace
 from typing import Final
 
 from automation.calls.subscribers import Subscribers
-from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
+from automation.events.field_readers import format_value
+from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.model import (
     BuildCancel,
     BuildRequest,

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 import urllib3
 
-from automation.adapters.registry_client import Repository, read_docker_auth
+from automation.adapters.registry_client import Repository
+from automation.adapters.registry_credentials import read_docker_auth
 from components.manifests import stores
 from components.stores import _render_docker_config, _render_htpasswd
 from tests.components.manifest_assertions import variables

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 import urllib3
 
-from automation.dead_letters import rabbitmq
+from automation.dead_letters import rabbitmq_connections
 from installer import port_forward
 from kn_common.kubernetes_client import kubeconfig
 from kn_common.kubernetes_client.rest import Client, Unreachable
@@ -91,7 +91,9 @@ def use_port_forward(server, folder, monkeypatch):
 
 def use_rabbitmq(server, folder, monkeypatch):
     files = {"username_file": folder / "username", "password_file": folder / "password"}
-    tls = rabbitmq.ssl_context(rabbitmq.Server(url="amqps://127.0.0.1", ca_file=folder / "ca.crt", **files))
+    tls = rabbitmq_connections.ssl_context(
+        rabbitmq_connections.Server(url="amqps://127.0.0.1", ca_file=folder / "ca.crt", **files)
+    )
     with tls.wrap_socket(socket.socket(), server_hostname="127.0.0.1") as connection:
         connection.connect(("127.0.0.1", server.port))
 

@@ -20,7 +20,8 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
-from automation.adapters.registry_client import ImageName, Repository, create_repository_client
+from automation.adapters.registry_client import ImageName, Repository
+from automation.adapters.registry_credentials import create_repository_client
 from automation.errors import DependencyUnavailable
 from automation.source import image_layers
 from automation.source.image_layers import (

@@ -24,7 +24,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isal import isal_zlib
 
-from automation.adapters.registry_client import ImageName, Repository, create_repository_client
+from automation.adapters.registry_client import ImageName, Repository
+from automation.adapters.registry_credentials import create_repository_client
 from automation.errors import DependencyUnavailable
 from automation.source import go
 from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER

@@ -1,45 +1,27 @@
-"""Image registries that builds push to: Amazon ECR and generic OCI registries."""
+"""Any registry except ECR, through the OCI distribution API. `ecr.create` selects between the two.
 
-import json
+These registries create a repository on the first push, and their tags are mutable. Requests use the pull
+credentials for function images, if any, or the push credentials if the control plane may push.
+"""
+
 import logging
-import threading
-import time
-from collections.abc import Callable, Mapping
-from functools import partial
-from typing import IO, Any, Final
+from collections.abc import Mapping
+from typing import IO, Final
 
-import botocore.session
 import urllib3
-from botocore.config import Config
-from botocore.credentials import EnvProvider
-from botocore.exceptions import BotoCoreError, ClientError
 
-from automation.adapters import code_layer, registry_client
+from automation.adapters import code_layer
 from automation.adapters.http.failures import describe_connection_error
 from automation.adapters.http.proxy import proxied_pool
-from automation.adapters.registry_client import (
-    TIMEOUT,
-    ImageName,
-    RegistryAccessDenied,
-    Repository,
-    read_docker_auth,
-)
+from automation.adapters.registry_client import TIMEOUT, ImageName, RegistryAccessDenied, Repository
+from automation.adapters.registry_credentials import read_docker_auth
 from automation.errors import DependencyUnavailable
 from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
 from automation.source.image_layers import PushedImage, digest_of
-from components.manifests import aws_regions
-from components.manifests import ecr_lifecycle as manifests
-from components.manifests.aws_regions import Cloud
-from kn_common.aws_sessions import create_session
-from kn_common.state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
 
-# Any registry except ECR, through the OCI distribution API.
-#
-# These registries create a repository on the first push, and their tags are mutable. Requests use the pull
-# credentials for function images, if any, or the push credentials if the control plane may push.
 
 RETRY: Final = urllib3.Retry(total=2, connect=0, read=1, status=0, other=0)
 """Retries a read once, because a pooled connection may be dead.
@@ -115,179 +97,3 @@ class OciRegistry(ImageRegistry):
             lambda: read_docker_auth(settings.registry_login_file, *names),
             insecure=settings.registry_options.insecure,
         )
-
-
-# Amazon ECR. ECR does not create a repository on push, so this module creates it.
-#
-# A new repository gets the same settings as one created by the Pulumi stack. An existing repository is not
-# changed.
-
-EXISTENCE_CACHE_SECONDS: Final = 600.0
-"""How long a repository that was found is assumed to exist."""
-
-UNTAGGED_DAYS: Final = 1
-_ACCESS_DENIED_CODES: Final = frozenset({"AccessDeniedException", "AccessDenied"})
-_DENIED: Final[dict[str, Any]] = {}
-"""Sentinel that replaces the response if read permission is denied."""
-_MAX_ERROR_CHARACTERS: Final = 256
-
-
-def create(settings: AutomationSettings) -> ImageRegistry:
-    """Create the client for the configured registry."""
-    cloud = aws_regions.cloud_from_registry_host(settings.registry)
-    return Ecr(settings, cloud) if cloud else OciRegistry(settings)
-
-
-class Ecr(ImageRegistry):
-    """An ImageRegistry for the function and layer cache repositories in one AWS account and region."""
-
-    def __init__(self, settings: AutomationSettings, cloud: Cloud) -> None:
-        self._settings = settings
-        self._account = cloud.account
-        self._region = cloud.region
-        self._cached_client: Any = None
-        self._lock = threading.Lock()
-        self._exists_until: dict[str, float] = {}
-        """Repositories, with the time until which they are assumed to exist."""
-
-    def is_tag_taken(self, image: str) -> bool:
-        """See ImageRegistry.
-
-        Without read permission, the build proceeds and its push detects the conflict.
-        """
-        if not self._settings.registry_options.immutable:
-            return False
-        return bool(self._describe_image({"imageTag": ImageName.parse(image).tag}))
-
-    def find(self, image: str) -> PushedImage | None:
-        """See ImageRegistry. Returns None without read permission, and for other repositories.
-
-        Builds on the local platform do not push images.
-        """
-        host, repository, tag, digest = ImageName.parse(image)
-        is_function_repository = (host, repository) == (self._settings.registry, self._settings.repository)
-        if self._settings.environment == "local" or not is_function_repository:
-            return None
-        response = self._describe_image({"imageDigest": digest} if digest else {"imageTag": tag or "latest"})
-        if response is _DENIED:
-            return None
-        (detail,) = response["imageDetails"] if response else ({},)
-        return PushedImage(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
-
-    def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
-        host, name, *_ = ImageName.parse(image)
-        with proxied_pool(f"https://{host}/v2", timeout=TIMEOUT, retries=RETRY) as http:
-            login = partial(registry_client.fetch_ecr_auth, self._client)
-            repository = Repository(http, host, name, login, insecure=False)
-            return code_layer.push(repository, reused, image, context)
-
-    def ensure_repositories(self) -> None:
-        settings = self._settings
-        options = settings.registry_options
-        self._ensure_repository(settings.repository, options.immutable, options.retention_days)
-        self._ensure_repository(settings.cache_repository, immutable=False, expire_days=options.cache_days)
-
-    def close(self) -> None:
-        if self._cached_client is not None:
-            self._cached_client.close()
-
-    def _describe_image(self, image: dict[str, str]) -> dict[str, Any] | None:
-        """Return ECR's details of an image, None if it is missing, or _DENIED without permission."""
-        repository = self._settings.repository
-        return self._request(
-            f"{repository} {next(iter(image.values()))}",
-            lambda: self._client.describe_images(
-                registryId=self._account, repositoryName=repository, imageIds=[image]
-            ),
-            {"ImageNotFoundException", "RepositoryNotFoundException"},
-        )
-
-    def _ensure_repository(self, name: str, immutable: bool, expire_days: int) -> None:
-        if time.monotonic() < self._exists_until.get(name, 0.0):
-            return
-        owner = {"registryId": self._account}
-        existing = self._request(
-            name,
-            lambda: self._client.describe_repositories(**owner, repositoryNames=[name]),
-            {"RepositoryNotFoundException"},
-        )
-        if existing is None:
-            repository_settings = self._repository_settings(name, immutable)
-            self._request_with_permission(
-                name,
-                "ecr:CreateRepository",
-                lambda: self._client.create_repository(**owner, **repository_settings),
-            )
-            policy = json.dumps(manifests.expiry(expire_days, UNTAGGED_DAYS))
-            repository_id = {**owner, "repositoryName": name}
-            self._request_with_permission(
-                name,
-                "ecr:PutLifecyclePolicy",
-                lambda: self._client.put_lifecycle_policy(**repository_id, lifecyclePolicyText=policy),
-            )
-            _LOG.info("created repository", extra={"kl_repository": name})
-        self._exists_until[name] = time.monotonic() + EXISTENCE_CACHE_SECONDS
-
-    def _repository_settings(self, name: str, immutable: bool) -> dict[str, Any]:
-        key = self._settings.registry_kms_key_arn
-        encryption = {"encryptionType": "KMS", "kmsKey": key} if key else {"encryptionType": "AES256"}
-        return {
-            "repositoryName": name,
-            "imageTagMutability": "IMMUTABLE" if immutable else "MUTABLE",
-            "imageScanningConfiguration": {"scanOnPush": True},
-            "encryptionConfiguration": encryption,
-        }
-
-    def _request(
-        self, resource: str, call: Callable[[], Any], ignored_codes: set[str], permission: str = ""
-    ) -> dict[str, Any] | None:
-        """Return the response, None for an error in `ignored_codes`, or _DENIED without read permission.
-
-        `permission` is required to create a repository. If it is set, a denied request is an error.
-        """
-        try:
-            return dict(call())
-        except (ClientError, BotoCoreError) as error:
-            code = error_code(error) if isinstance(error, ClientError) else ""
-            if code in ignored_codes:
-                return None
-            if code in _ACCESS_DENIED_CODES and permission:
-                raise DependencyUnavailable(
-                    f"repository {resource} does not exist and cannot be created: grant {permission} to the "
-                    "control plane's role, or create the repository"
-                ) from error
-            if code in _ACCESS_DENIED_CODES:
-                _LOG.warning("registry lookup failed", extra={"kl_repository": resource, "kl_error": code})
-                return _DENIED
-            detail = str(error)[:_MAX_ERROR_CHARACTERS]
-            raise DependencyUnavailable(f"ECR request for {resource} failed: {detail}") from error
-
-    def _request_with_permission(self, resource: str, permission: str, call: Callable[[], Any]) -> None:
-        """Make a request that needs a permission. Another replica may already have made it."""
-        self._request(resource, call, {"RepositoryAlreadyExistsException"}, permission)
-
-    @property
-    def _client(self) -> Any:
-        """The ECR client. It is created lazily, because that is slow and most replicas never need it."""
-        with self._lock:
-            if self._cached_client is None:
-                config = Config(
-                    connect_timeout=2, read_timeout=10, retries={"mode": "standard", "max_attempts": 3}
-                )
-                self._cached_client = self._create_session().create_client("ecr", config=config)
-            return self._cached_client
-
-    def _create_session(self) -> botocore.session.Session:
-        """Return a session with AWS credentials.
-
-        Credentials in the environment are skipped if they belong to a non-AWS state backend. AWS would reject
-        them, and they would take precedence over the pod's role.
-        """
-        session = create_session()
-        session.set_config_variable("region", self._region)
-        if not aws_regions.is_aws(self._settings.storage.endpoint):
-            providers = session.get_component("credential_provider")
-            credentials = providers.get_provider(EnvProvider.METHOD).load()
-            if credentials and credentials.access_key == self._settings.access_key_id:
-                providers.remove(EnvProvider.METHOD)
-        return session

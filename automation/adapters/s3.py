@@ -1,4 +1,8 @@
-"""Stores source code, build records and run records through the S3 API.
+"""The source store on S3, which reads code and stores build contexts.
+
+All threads share one client, because creating one takes 150 ms. An object is read in chunks, with one
+request for each, and some chunks are prefetched. An interrupted chunk is read again. Chunks of different
+versions are never mixed.
 
 Durable runs can last for months, so they are stored with the function stacks. Everything else is stored in
 the build context bucket.
@@ -18,7 +22,8 @@ from botocore import handlers
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, SourceDenied, SourceNotFound
+from automation.adapters.s3_errors import error_text, translate_errors
+from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.ports import ByteStream, ObjectLocation
 from automation.settings import AutomationSettings
 from automation.source.archives import select_source_files
@@ -28,63 +33,9 @@ from components import naming, stages
 from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_contention
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
-from kn_common.state_storage.s3_retries import error_code
 from kn_common.state_storage.system import REAL, System
 
-# Converts S3 errors to platform errors: either the sender can fix them, or a dependency is unavailable.
-
-_NOT_FOUND_CODES: Final = frozenset({"NoSuchKey", "NoSuchBucket", "404"})
-_DENIED_CODES: Final = frozenset({"AccessDenied", "AllAccessDisabled", "403"})
-_CHANGED_CODES: Final = frozenset({"PreconditionFailed", "412", "NoSuchKey", "InvalidRange"})
-_MAX_ERROR_CHARACTERS: Final = 256
 _LOG: Final = logging.getLogger(__name__)
-
-
-@contextmanager
-def translate_errors(
-    url: str, *, foreign: bool = False, listed: bool = False, ours: bool = False
-) -> Iterator[None]:
-    """Convert S3 client errors to platform errors.
-
-    - `sender_bucket`: the sender chose the bucket and can grant access to it.
-    - `was_listed`: the file was just listed.
-    - `internal`: the sender can neither cause nor fix the error.
-    """
-    try:
-        yield
-    except ClientError as error:
-        raise _to_platform_error(
-            error, url, sender_bucket=foreign, was_listed=listed, internal=ours
-        ) from error
-    except (BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage did not respond for {url}: {_error_text(error)}") from error
-
-
-def _to_platform_error(
-    error: ClientError, url: str, *, sender_bucket: bool, was_listed: bool, internal: bool
-) -> PlatformError:
-    code = error_code(error)
-    if was_listed and code in _CHANGED_CODES:
-        return DependencyUnavailable(f"{url} changed while it was being read; resend the event")
-    if code in _NOT_FOUND_CODES and not internal and (sender_bucket or code != "NoSuchBucket"):
-        return SourceNotFound(f"no code found at {url}; upload handler.py there and resend the event")
-    if code in _DENIED_CODES and sender_bucket:
-        return SourceDenied(
-            f"the platform is not permitted to read {url}: grant its role s3:GetObject and "
-            "s3:ListBucket there, or upload the code to the platform's own bucket"
-        )
-    return DependencyUnavailable(f"storage rejected the request for {url}: {_error_text(error)}")
-
-
-def _error_text(error: Exception) -> str:
-    return str(error)[:_MAX_ERROR_CHARACTERS]
-
-
-# The source store on S3, which reads code and stores build contexts.
-#
-# All threads share one client, because creating one takes 150 ms. An object is read in chunks, with one
-# request for each, and some chunks are prefetched. An interrupted chunk is read again. Chunks of different
-# versions are never mixed.
 
 _CONNECTIONS: Final = 32
 _READERS: Final = 16
@@ -421,7 +372,7 @@ def _translate_object_errors(key: str) -> Iterator[None]:
     try:
         yield
     except (ClientError, BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage request for {key} failed: {_error_text(error)}") from error
+        raise DependencyUnavailable(f"storage request for {key} failed: {error_text(error)}") from error
 
 
 # Checks whether the storage supports the conditional writes that durable runs need.

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
-from automation.calls.invoker import ProcessExits
+from automation.calls.process_exits import ProcessExits
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.conditions import Reason

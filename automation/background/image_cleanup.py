@@ -17,7 +17,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Set
 from typing import Final, Protocol
 
-from automation.builds.archive import TAG_OR_DIGEST, BuiltImages, OwnImages
+from automation.builds.built_images import TAG_OR_DIGEST, BuiltImages, OwnImages
 from automation.errors import DependencyUnavailable
 from automation.functions import serialization
 from automation.pending_plan_index import PendingPlanIndex

@@ -13,16 +13,17 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from automation import provenance
-from automation.calls.job_runs import JobCluster
+from automation.calls.job_queue import JobCluster
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, blocking_findings
 from automation.function_stacks.function_list import read_state
 from automation.functions.inputs import ImageScanned
 from automation.functions.pod_status import container_start_error
-from automation.periodic_tasks import Isolated, TaskCursor
+from automation.periodic_tasks import Isolated
 from automation.ports import DeploymentEngine, LiveLogs
+from automation.provenance import sbom
 from automation.settings import AutomationSettings
+from automation.task_leases import TaskCursor
 from components.manifests import rescan
 from components.manifests.kaniko import in_cluster_reference, list_insecure_hosts
 from kn_common.state_storage.system import System
@@ -103,7 +104,7 @@ class ImageScanner:
         log = self._build_logs.open_scanner_log(rescan.NAME)
         try:
             return (
-                parse_reports(provenance.read_scanner_log(log, self._system).decode("utf-8", "replace"))
+                parse_reports(sbom.read_scanner_log(log, self._system).decode("utf-8", "replace"))
                 if log
                 else {}
             )

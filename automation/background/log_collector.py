@@ -21,26 +21,14 @@ from automation.events.model import FunctionId
 from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.sources import (
-    DAY,
-    HOUR,
-    BucketLogStore,
-    PodLogs,
-    PodReader,
-    now_ns,
-    restarts_of,
-    revision_of,
-    sends_records,
-)
-from automation.periodic_tasks import Isolated, TaskCursor, map_in_context
-from automation.runs.invocation_history import (
-    InvocationRecord,
-    PodInvocationBuffer,
-    has_invocation_history,
-    is_durable,
-)
+from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, revision_of, sends_records
+from automation.logs.stored_logs import DAY, HOUR, BucketLogStore
+from automation.periodic_tasks import Isolated, map_in_context
+from automation.runs.compat import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
+from automation.runs.invocation_history import has_invocation_history, is_durable
+from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
 from automation.runs.record import FAILED, Entry
-from automation.runs.store import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
+from automation.task_leases import TaskCursor
 from kn_common.state_storage.system import REAL, System
 
 LOG_SECONDS: Final = 10.0

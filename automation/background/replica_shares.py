@@ -18,7 +18,7 @@ from typing import Final
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.periodic_tasks import Position, TaskCursor
+from automation.task_leases import Position, TaskCursor
 from kn_common.state_storage.system import REAL, System
 
 _MAX_WRITE_ATTEMPTS: Final = 5

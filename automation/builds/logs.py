@@ -11,7 +11,8 @@ from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
-from automation.builds.archive import Archive, Entry
+from automation.builds.archive import Archive
+from automation.builds.entries import Entry
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.ports import ByteStream, LiveLogs
 from automation.threads import FairSemaphore

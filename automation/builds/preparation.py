@@ -1,20 +1,16 @@
-"""Prepares a build from an event: finds the code, selects the runtime and creates the context."""
+"""Reads an event's code and creates a build context from it."""
 
 import contextlib
 import hashlib
 import posixpath
-import re
-import tomllib
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path, PurePosixPath
-from typing import IO, Any, Final, NamedTuple
-
-from packaging.specifiers import InvalidSpecifier, SpecifierSet
-from semantic_version import NpmSpec, Version
+from typing import IO, Final
 
 from automation.builds import revision_code
+from automation.builds.code_location import find_code, source_locations
+from automation.builds.language_selection import VersionConstraint, choose_runtime, version_constraints
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions.inputs import CodeRequest, PreparedBuild
@@ -26,8 +22,9 @@ from automation.source import (
     build_context,
     existing_functions,
     handler_analysis,
-    language_versions,
+    handler_signatures,
     languages,
+    legacy_events,
     monorepos,
     python,
     web_builds,
@@ -35,304 +32,13 @@ from automation.source import (
 from automation.source.code import Code, in_memory
 from automation.source.entry_points import DETECTION_VERSION, AmbiguousEntryPoint, UnknownLanguage
 from automation.source.existing_functions import Detection
-from automation.source.handler_files import read_package_json, read_text
 from automation.source.image_layers import COMPILED_HASH_PREFIX
-from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, DetectedHandler, Language
+from automation.source.languages import LANGUAGES, PYTHON, DetectedHandler
 from automation.source.limits import SourceLimits, invalid_source_error, problems
 from automation.source.start_commands import apply_command
 from components import naming
 
-# Locates the code of a build.
-
 _MAX_SHOWN_CHARACTERS: Final = 200
-
-
-def find_code(locations: list[ObjectLocation], store: SourceStore) -> tuple[ObjectLocation, Code]:
-    """Return the first location that has code, and the code. Raises PlatformError."""
-    *earlier, last = locations
-    for location in earlier:
-        with contextlib.suppress(SourceNotFound):
-            return location, store.read(location)
-    return last, store.read(last)
-
-
-def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[ObjectLocation]:
-    """Return the possible locations of the event's code, in search order. Raises InvalidEvent."""
-    bucket = event.source_bucket or settings.source_bucket
-    policy = settings.build.source_place or naming.SHARED
-    ids = event.function.third_party_id, event.function.parser_id
-    own_prefix, shared_prefix = naming.own_source_prefix(*ids), naming.source_prefix(event.function.parser_id)
-    if event.source_prefix:
-        is_upload = bucket == settings.context_bucket
-        if policy == naming.OWN and not naming.is_own_source(event.source_prefix, *ids, is_upload=is_upload):
-            raise InvalidEvent(
-                f"source location {event.source_prefix[:_MAX_SHOWN_CHARACTERS]!r} is not allowed; allowed: "
-                f"{own_prefix} and "
-                "uploads for this function; move the code there"
-            )
-        return [ObjectLocation(bucket=bucket, key=event.source_prefix)]
-    keys = {
-        naming.SHARED: [shared_prefix],
-        naming.OWN_FIRST: [own_prefix, shared_prefix],
-        naming.OWN: [own_prefix],
-    }
-    return [ObjectLocation(bucket=bucket, key=key) for key in keys[policy]]
-
-
-# Reads the language version that a project's own files require.
-#
-# These are the files of version managers and package managers. The selected version must satisfy all of them.
-# Constraints that cannot be parsed are left to the tools, which read their own files during the build.
-
-_SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
-"""Matches a single version in the format of version managers."""
-_PYTHON_REQUIRES: Final = re.compile(r"""\bpython_requires\s*=\s*["']?([^"'\n#]+)""")
-_NODE_LTS_VERSIONS: Final = {
-    **{"lts/fermium": "14", "lts/gallium": "16", "lts/hydrogen": "18"},
-    **{"lts/iron": "20", "lts/jod": "22", "lts/krypton": "24"},
-}
-"""Node.js LTS aliases in .nvmrc."""
-_SPACE_AFTER_OPERATOR: Final = re.compile(r"([<>=~^]) +")
-_RELEASES: Final = range(60)
-"""The minor and patch numbers to try. No version has had more releases."""
-
-
-class VersionConstraint(NamedTuple):
-    """A file's constraint on the language version."""
-
-    file: str
-    text: str
-    accepts: Callable[[str], bool]
-    """Whether any release of a version, such as 3.13, satisfies the constraint."""
-
-
-def version_constraints(code: Mapping[str, bytes], language: Language, entry: str) -> list[VersionConstraint]:
-    """Return the constraints in the entry file's folder, or else in the nearest parent folder."""
-    read = {PYTHON.name: _python_declarations, NODEJS.name: _nodejs_declarations}.get(language.name)
-    if read is None:
-        return []  # the `go` command reads Go's version files itself
-    for folder in PurePosixPath(entry).parents:
-        declarations = [(name, text, parse(text)) for name, text, parse in read(code, folder) if text]
-        if constraints := [
-            VersionConstraint(str(folder / name), text, accepts)
-            for name, text, accepts in declarations
-            if accepts
-        ]:
-            return constraints
-    return []
-
-
-def nearest_version(
-    offered: Sequence[str], preferred: str, constraints: Sequence[VersionConstraint]
-) -> str | None:
-    """Return the version nearest to `preferred` that satisfies all constraints, or None.
-
-    A constraint that accepts only versions older than those offered gets the oldest offered version.
-    """
-    outdated = outdated_constraints(offered, constraints)
-    compatible = [
-        version
-        for version in offered
-        if all(constraint.accepts(version) or constraint in outdated for constraint in constraints)
-    ]
-    newer = [
-        version
-        for version in compatible
-        if outdated or language_versions.version_key(version) >= language_versions.version_key(preferred)
-    ]
-    return next(iter(newer or reversed(compatible)), None)
-
-
-def outdated_constraints(
-    offered: Sequence[str], constraints: Sequence[VersionConstraint]
-) -> list[VersionConstraint]:
-    """Return the constraints that accept only versions older than those offered."""
-    family, _, number = f".{offered[0]}".rpartition(".")
-    older_versions = [f"{family}.{release}".lstrip(".") for release in range(int(number))]
-    return [
-        constraint
-        for constraint in constraints
-        if any(map(constraint.accepts, older_versions)) and not any(map(constraint.accepts, offered))
-    ]
-
-
-_VersionDeclarations = Iterable[tuple[str, str, Callable[[str], Callable[[str], bool] | None]]]
-"""File name, constraint text, and the function that parses the text into a predicate."""
-
-
-def _python_declarations(code: Mapping[str, bytes], folder: PurePosixPath) -> _VersionDeclarations:
-    project, pipfile = (_parse_toml(code, folder / name) for name in ("pyproject.toml", "Pipfile"))
-    pinned = _string_at(pipfile, "requires", "python_full_version") or _string_at(
-        pipfile, "requires", "python_version"
-    )
-    return (
-        *_version_manager_declarations(code, folder, PYTHON),
-        ("pyproject.toml", _string_at(project, "project", "requires-python"), _parse_specifiers),
-        ("pyproject.toml", _string_at(project, "tool", "poetry", "dependencies", "python"), _parse_range),
-        ("Pipfile", pinned, _parse_single_version),
-        *(
-            (name, _python_requires(code, folder / name), _parse_specifiers)
-            for name in ("setup.cfg", "setup.py")
-        ),
-    )
-
-
-def _nodejs_declarations(code: Mapping[str, bytes], folder: PurePosixPath) -> _VersionDeclarations:
-    package = read_package_json(code, str(folder / "package.json"))
-    return *_version_manager_declarations(code, folder, NODEJS), (
-        "package.json",
-        _string_at(package, "engines", "node"),
-        _parse_range,
-    )
-
-
-def _version_manager_declarations(
-    code: Mapping[str, bytes], folder: PurePosixPath, language: Language
-) -> _VersionDeclarations:
-    return [
-        (name, _first_line(code, folder / name), _parse_single_version)
-        for name in language_versions.VERSION_FILES[language.name]
-    ]
-
-
-def _parse_single_version(text: str) -> Callable[[str], bool] | None:
-    """Return a predicate for one version. Only the components in which images differ are compared."""
-    match = _SINGLE_VERSION.fullmatch(_NODE_LTS_VERSIONS.get(text, text))
-    if match is None:
-        return None
-    prefix = f"{match[1]}."
-    return lambda version: prefix.startswith(f"{version}.") or f"{version}.".startswith(prefix)
-
-
-def _parse_specifiers(text: str) -> Callable[[str], bool] | None:
-    """Return a predicate for Python version specifiers."""
-    try:
-        allowed = SpecifierSet(text)
-    except InvalidSpecifier:
-        return None
-    return lambda version: any(allowed.contains(f"{version}.{patch}") for patch in _RELEASES)
-
-
-def _parse_range(text: str) -> Callable[[str], bool] | None:
-    """Return a predicate for an npm or Poetry range. Poetry separates with commas."""
-    if single := _parse_single_version(text):
-        return single
-    try:
-        allowed = NpmSpec(_SPACE_AFTER_OPERATOR.sub(r"\1", text.replace(",", " ")))
-    except ValueError:
-        return None
-
-    def accepts(version: str) -> bool:
-        major, _, minor = version.partition(".")
-        releases = (
-            [(minor, patch) for patch in _RELEASES] if minor else [(number, 99) for number in _RELEASES]
-        )
-        return any(Version(f"{major}.{number}.{patch}") in allowed for number, patch in releases)
-
-    return accepts
-
-
-def _python_requires(code: Mapping[str, bytes], path: PurePosixPath) -> str:
-    match = _PYTHON_REQUIRES.search(code.get(str(path), b"").decode("utf-8", "replace"))
-    return match[1].strip() if match else ""
-
-
-def _first_line(code: Mapping[str, bytes], path: PurePosixPath) -> str:
-    """Return the first line of a file that is not a comment."""
-    lines = (line.partition("#")[0].strip() for line in read_text(code, str(path)).splitlines())
-    return next(filter(None, lines), "")
-
-
-def _parse_toml(code: Mapping[str, bytes], path: PurePosixPath) -> dict[str, Any]:
-    try:
-        return tomllib.loads(read_text(code, str(path)))
-    except tomllib.TOMLDecodeError:
-        return {}  # `source.python` reports the error if the build uses this file
-
-
-def _string_at(document: Any, *keys: str) -> str:
-    """Return the string at a key path of a document, or an empty string."""
-    for key in keys:
-        document = document.get(key) if isinstance(document, dict) else None
-    return document if isinstance(document, str) else ""
-
-
-# Selects a function's language version if the event does not name one.
-#
-# The default is the function's current version, or else the environment's. If the project's files do not
-# accept it, the nearest accepted version is used. However, a function that was already built with a
-# conflicting version keeps it until the files change. Files that require an unsupported version get the
-# oldest newer one, and the reply says so.
-
-
-class RuntimeChoice(NamedTuple):
-    """The version that a function is built on."""
-
-    runtime: str | None
-    """None means the stack's image, or the version in Go's own files."""
-    asked: str = ""
-    """The unsupported version that the files require, with the file's name."""
-
-
-def choose_runtime(
-    code: Mapping[str, bytes],
-    detected: DetectedHandler,
-    request: CodeRequest,
-    settings: AutomationSettings,
-    previous_constraints: Callable[[Build | Deployment, DetectedHandler], list[VersionConstraint]],
-) -> RuntimeChoice:
-    """Return the version to build on.
-
-    `previous_constraints` returns the constraints in the files of what the new code replaces.
-    Raises PlatformError.
-    """
-    language, last = detected.language, request.base
-    image = settings.stack_image(language)
-    stack_version = _known_version(language, language_versions.tag_version(image))
-    last_runtime = (last and last.spec.runtime) or ""
-    last_version = last_runtime.removeprefix(language.name) if last_runtime.startswith(language.name) else ""
-    if language is GO or (image and not stack_version):
-        is_from_flag = last and last.spec.is_runtime_from_flag and not request.resets_runtime
-        return RuntimeChoice(last_runtime if is_from_flag and last_version else None)
-    defaults = language_versions.LEGACY_DEFAULTS if last else language_versions.DEFAULTS
-    preferred = last_version or stack_version or defaults[language.name]
-    constraints = version_constraints(code, language, detected.entry)
-    offered = sorted({*language.versions, *filter(None, [stack_version])}, key=language_versions.version_key)
-    unsupported_request = " and ".join(
-        f"version {constraint.text} in {constraint.file}"
-        for constraint in outdated_constraints(offered, constraints)
-    )
-    if all(constraint.accepts(preferred) for constraint in constraints) or (
-        last
-        and not request.resets_runtime
-        and _constraint_keys(constraints) == _constraint_keys(previous_constraints(last, detected))
-    ):
-        return RuntimeChoice(
-            f"{language.name}{preferred}" if last_version or not image else None, unsupported_request
-        )
-    version = nearest_version(offered, preferred, constraints)
-    if version is None:
-        required = (f"{rule.file} requires {language.name} {rule.text}" for rule in constraints)
-        raise InvalidEvent(
-            f"{' and '.join(required)}; "
-            f"available versions: {', '.join(offered)}; change the file, or select a version with "
-            f"`--runtime {language.name}{preferred}`"
-        )
-    return RuntimeChoice(f"{language.name}{version}", unsupported_request)
-
-
-def _known_version(language: Language, tag: str) -> str:
-    """Return the known language version that an image tag belongs to, or an empty string."""
-    known = (*language.outdated, *language.versions)
-    return next((version for version in known if f"{tag}.".startswith(f"{version}.")), "")
-
-
-def _constraint_keys(constraints: list[VersionConstraint]) -> list[tuple[str, str]]:
-    """Return file names and constraints without folders, as uploads may include parent folders."""
-    return [(posixpath.basename(constraint.file), constraint.text) for constraint in constraints]
-
-
-# Reads an event's code and creates a build context from it.
 
 Wrappers = Mapping[str, Mapping[str, bytes]]
 """Runtime wrapper files by language and path."""
@@ -396,8 +102,8 @@ def prepare(
             runtime = build_context.Runtime(wrapper=wrappers[detected.language.name], tools=tools)
             context = build_context.assemble(all_files, runtime, detected, limits, folder)
             cleanup.callback(context.archive.close)
-            handler_analysis.validate_signature(code, detected.entry, context.handler)
-            reads_envelope = handler_analysis.reads_envelope(code, detected.entry, context.handler)
+            handler_signatures.validate_signature(code, detected.entry, context.handler)
+            reads_envelope = legacy_events.reads_envelope(code, detected.entry, context.handler)
             is_aws_lambda = handler_analysis.is_aws_lambda_code(code, detected.entry, context.handler)
             reads_format_1 = handler_analysis.reads_payload_format_1(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
@@ -543,27 +249,3 @@ def _base_layers_hash(context: build_context.BuildContext, settings: AutomationS
             "\n".join((context.base_layers_hash, *build_settings, *isolation)).encode()
         ).hexdigest()
     )
-
-
-# Reads the runtime wrappers as files. They are copied into images and never imported.
-
-_SUFFIXES = {".py", ".json", ".mod", ".go", ".js", ".mjs", ".sh"}
-
-
-def read_wrappers(folder: Path) -> dict[str, dict[str, bytes]]:
-    """Return the wrappers of all languages by name, from the runtimes folder. Raises FileNotFoundError."""
-    return {name: read_wrapper(folder / name / "wrapper") for name in LANGUAGES}
-
-
-def read_wrapper(folder: Path) -> dict[str, bytes]:
-    """Return a wrapper's files by path relative to its folder. Raises FileNotFoundError if there are none."""
-    files = {
-        path.relative_to(folder).as_posix(): path.read_bytes()
-        for path in sorted(folder.rglob("*"))
-        if path.suffix in _SUFFIXES and path.is_file()
-    }
-    if not files:
-        raise FileNotFoundError(
-            f"no runtime wrapper found in {folder}; set RUNTIMES_FOLDER to the runtimes directory"
-        )
-    return files

@@ -1,33 +1,26 @@
-"""Stores the code of each revision, and the code that was uploaded for a build."""
+"""Stores the code of every revision that can be redeployed, in the same bucket as the function stacks.
+
+The stored form is the revision's build context, which builds, diffs and the editor read. The context bucket
+holds it only for the build, and expires it after some days. A function has one copy per content hash.
+"""
 
 import logging
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import IO, Final, cast
 
-from automation.errors import PlatformError, RevisionNotFound, SourceNotFound
+from automation.errors import PlatformError, SourceNotFound
 from automation.events.model import Event, FunctionId
 from automation.functions.state import FunctionState
 from automation.ports import ObjectLocation, SourceStore
-from automation.quotas.storage import StorageQuota
-from automation.requesters import requester
 from automation.settings import AutomationSettings
-from automation.source import build_context
 from automation.source.build_context import SPOOL_BYTES
 from automation.source.code import Code
-from automation.threads import BoundedExecutor
 from components import naming
-from kn_common.state_storage.system import REAL, System
 
 _SUFFIX: Final = ".tar.gz"
 _LOG: Final = logging.getLogger(__name__)
-
-
-# Stores the code of every revision that can be redeployed, in the same bucket as the function stacks.
-#
-# The stored form is the revision's build context, which builds, diffs and the editor read. The context bucket
-# holds it only for the build, and expires it after some days. A function has one copy per content hash.
 
 
 class RevisionCodeStore:
@@ -119,84 +112,3 @@ def context_location(settings: AutomationSettings, function: FunctionId, digest:
 def _code_location(settings: AutomationSettings, stack: str, name: str) -> ObjectLocation:
     bucket, prefix = settings.long_term_storage
     return ObjectLocation(bucket=bucket, key=f"{prefix}{naming.revision_code_folder(stack)}{name}")
-
-
-# Stores uploaded code of functions, and returns the code of their revisions.
-#
-# Uploads are in the bucket for build contexts, in the function's folder. They are deleted with the function,
-# or by the bucket's lifecycle.
-
-MAX_CONCURRENT_TRANSFERS: Final = 4
-"""Number of archives that are stored or read in parallel."""
-_MAX_QUEUED_TRANSFERS: Final = 32
-
-
-class CodeArchive:
-    """Code archives of functions. Use it from one event loop only.
-
-    `find_state` returns a function's state. Every method except `location` and `close` raises
-    DependencyUnavailable or Saturated.
-    """
-
-    def __init__(
-        self,
-        store: SourceStore,
-        quota: StorageQuota,
-        find_state: Callable[[FunctionId], FunctionState],
-        settings: AutomationSettings,
-        system: System = REAL,
-    ) -> None:
-        self._store = store
-        self._quota = quota
-        self._find_state = find_state
-        self._settings = settings
-        self.limit_bytes = settings.source_limits.archive_bytes
-        """Maximum size of an archive."""
-        self._readers = BoundedExecutor(
-            MAX_CONCURRENT_TRANSFERS, _MAX_QUEUED_TRANSFERS, "archives are being transferred", system
-        )
-
-    def location(self, function: FunctionId, sha256: str) -> ObjectLocation:
-        """Return the location for an archive with this digest, whether or not it exists."""
-        folder = naming.context_folder(function.third_party_id, function.parser_id)
-        return ObjectLocation(bucket=self._settings.context_bucket, key=f"{folder}code/{sha256}")
-
-    async def has(self, location: ObjectLocation) -> bool:
-        """Return whether an archive is stored."""
-        return await self._readers.run(lambda: location.key in self._store.keys(location), requester())
-
-    async def put(self, function: FunctionId, location: ObjectLocation, archive: IO[bytes]) -> None:
-        """Store an archive atomically. Storing it again resets its expiry. Raises QuotaExceeded."""
-
-        def store() -> None:
-            with self._quota.reserve(function, location.key, archive):
-                self._store.put_context(location.key, archive)
-
-        await self._readers.run(store, requester())
-
-    async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
-        """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound."""
-        return await self._readers.run(
-            lambda: self._open_revision(self._find_state(function), number), requester()
-        )
-
-    def close(self) -> None:
-        """Stop all transfers. The store stays open."""
-        self._readers.close()
-
-    def _open_revision(self, state: FunctionState, number: int) -> IO[bytes]:
-        deployment = state.find_deployment(number)
-        if deployment is None:
-            raise RevisionNotFound(f"{state.function} has no revision {number} in its history")
-        if not deployment.content_hash:
-            raise RevisionNotFound(
-                f"revision {number} of {state.function} runs a prebuilt image, so it has no stored code"
-            )
-        try:
-            code = read_code(self._store, self._settings, state.function, deployment.content_hash)
-        except SourceNotFound as error:
-            raise RevisionNotFound(
-                f"the code of revision {number} of {state.function} is no longer stored"
-            ) from error
-        with spool_to_file(code) as context:
-            return build_context.source_archive(context, deployment.handler)

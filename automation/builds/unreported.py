@@ -13,7 +13,7 @@ from typing import Any, Final
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import state as model
-from automation.functions.pod_status import is_over, job_end
+from automation.functions.job_status import is_over, job_end
 from automation.functions.state import FunctionState
 from automation.periodic_tasks import Isolated
 from automation.ports import BuildObjects, BuildObserver

@@ -12,7 +12,6 @@ An event without subscribers costs 0.2 ms of CPU time, or 1.5 ms if 500 function
 type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 """
 
-import base64
 import contextlib
 import difflib
 import json
@@ -22,46 +21,38 @@ from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
-from automation.calls import subscribers as chains
+from automation.calls import event_routes
 from automation.calls.chains import CHAIN_ATTRIBUTES
 from automation.calls.delayed_events import DelayedEvents
 from automation.calls.event_sources import EventSenders
 from automation.calls.function_events import CheckedEvent
+from automation.calls.function_triggers import FunctionTriggers
 from automation.calls.loops import LoopCheck, LoopStopped, check_loops
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, start_events
-from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
+from automation.calls.subscribers import Subscribers, Subscription
+from automation.calls.subscription_watcher import SubscriptionWatcher
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_rules
-from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
-from automation.events.http_binding import HOLDS_EVENTS, media_type
+from automation.events.field_readers import format_value
+from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
+from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.http_event import HttpEvent, parse_http_event
-from automation.events.model import (
-    CustomEvent,
-    EventMeta,
-    FunctionDeploy,
-    FunctionId,
-    Invocation,
-    JsonText,
-    ResponseEvent,
-    derive_event_id,
-    encode,
-    to_json_text,
-    to_unescaped_json_text,
-)
+from automation.events.json_text import encode, to_unescaped_json_text
+from automation.events.model import CustomEvent, FunctionDeploy, FunctionId, Invocation, ResponseEvent
+from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.tenant_checks import translate_violations
-from automation.events.types import TYPE_PREFIX
 from automation.outbox.cloudevents import Message, structured
-from automation.outbox.outbox import EventRejected, EventSink
+from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic_tasks import ShouldStop
 from automation.requesters import requester
-from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
-from components.manifests.function import START_EVENT, start_source
 from components.stages import owner_of
 from kn_common.state_storage.system import REAL, System
+
+_JSON: Final = "application/json"
 
 _UNREACHABLE_STATUS: Final = 424
 """Status of the dead letter for an unreachable function.
@@ -156,25 +147,27 @@ class CustomEventRouter:
         if not (subscriptions[event.function].answers or event.meta.dry_run or has_new_subscription):
             return []  # a function that emits no events cannot close a cycle
         types_by_function = {
-            function: chains.parse_event_types(*subscription)
+            function: event_routes.parse_event_types(*subscription)
             for function, subscription in subscriptions.items()
         }
-        chains.reject_cycle(event.function, types_by_function)
+        event_routes.reject_cycle(event.function, types_by_function)
         if not event.meta.dry_run:
             return (
-                chains.describe_subscriptions(event.function, types_by_function)
+                event_routes.describe_subscriptions(event.function, types_by_function)
                 if has_new_subscription
                 else []
             )
         serves_http = bool(configuration.http or configuration.public)
-        return chains.describe_routing(event.function, types_by_function, serves_http=serves_http)
+        return event_routes.describe_routing(event.function, types_by_function, serves_http=serves_http)
 
-    def connections(self, function: FunctionId) -> tuple[list[chains.EventRoute], list[chains.EventRoute]]:
+    def connections(
+        self, function: FunctionId
+    ) -> tuple[list[event_routes.EventRoute], list[event_routes.EventRoute]]:
         """Return the current event routes into and out of a function."""
-        return chains.routes_of(
+        return event_routes.routes_of(
             function,
             {
-                other: chains.parse_event_types(*subscription)
+                other: event_routes.parse_event_types(*subscription)
                 for other, subscription in self._subscribers.subscriptions.items()
             },
         )
@@ -397,91 +390,3 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     if "data" in explicit:
         completed["data"] = to_unescaped_json_text(explicit["data"])
     return structured(completed)
-
-
-# Converts events that name a durable function into invocations that start runs.
-#
-# The control plane receives these events, and invokes the handler with the run's history and the event's data
-# as input. The data therefore reaches the handler as data, whatever it contains, and no pod has to start only
-# to forward an event.
-
-_JSON: Final = "application/json"
-
-
-def to_invocation(event: HttpEvent, meta: EventMeta) -> Invocation:
-    """Convert an event to an invocation. `meta` has the request's IDs. Raises InvalidEvent.
-
-    The runtime wrappers (`runtimes/*/wrapper/durable`) derive the same invocation, so an event that arrives
-    both ways starts one run.
-    """
-    attributes = event.attributes
-    function, original = _target_function(attributes), _original_attributes(attributes)
-    try:
-        payload, is_bytes = _payload(event)
-    except ValueError as error:
-        raise InvalidEvent(f"cannot read the event data: {error}") from error
-    identifiers = {name: str(original.get(name) or attributes[name]) for name in ("id", "source", "type")}
-    event_info = {"type": identifiers["type"], "subject": original.get("subject") or ""}
-    metadata = original.get("metadata")
-    return Invocation(
-        meta=replace(
-            meta, id=identifiers["id"], source=identifiers["source"], type=f"{TYPE_PREFIX}invoke.async"
-        ),
-        function=function,
-        waits=False,
-        payload=payload,
-        is_bytes=is_bytes,
-        invocation_id=derive_event_id(str(function), identifiers["source"], identifiers["id"], "invocation"),
-        correlation_id=meta.correlation_id,
-        metadata={**(metadata if isinstance(metadata, dict) else {}), "event": event_info},
-        chain={name: attributes[name] for name in CHAIN_ATTRIBUTES if name in attributes},
-    )
-
-
-def _target_function(attributes: Mapping[str, str]) -> FunctionId:
-    """Return the function identified by the event's source and subject."""
-    event_type, source, function_name = (attributes.get(name, "") for name in ("type", "source", "subject"))
-    tenant = source.removeprefix(start_source(""))
-    if event_type != START_EVENT or not tenant or tenant == source or not function_name:
-        raise InvalidEvent(
-            f"{format_value(event_type)} from {format_value(source)} for {format_value(function_name)} does "
-            f"not identify a function; "
-            f"allowed: {START_EVENT} from {start_source('TENANT')}, with the function name as the subject"
-        )
-    return FunctionId(tenant, function_name)
-
-
-def _original_attributes(attributes: Mapping[str, str]) -> Mapping[str, Any]:
-    """Return the event's attributes from before it was addressed to the function."""
-    try:
-        original = json.loads(attributes["invocation"]) if "invocation" in attributes else attributes
-    except ValueError:
-        original = None
-    if not isinstance(original, Mapping):
-        raise InvalidEvent("the invocation attribute is not a JSON object")
-    return original
-
-
-def _payload(event: HttpEvent) -> tuple[JsonText | None, bool]:
-    """Return the data as JSON, and whether it is a base64 string of bytes. Raises ValueError."""
-    body, content_type = event.body, event.content_type
-    if event.structured:
-        document = json.loads(body)
-        if document.get("data_base64") is None:
-            return _optional_json(document.get("data")), False
-        body, content_type = (
-            base64.b64decode(document["data_base64"], validate=True),
-            document.get("datacontenttype"),
-        )
-    content_type = media_type(content_type or _JSON)
-    if not body:
-        return None, False
-    if content_type == _JSON or content_type.endswith("+json"):
-        return _optional_json(json.loads(body)), False
-    if content_type.startswith("text/"):
-        return to_json_text(body.decode()), False
-    return to_json_text(base64.b64encode(body).decode()), True
-
-
-def _optional_json(data: Any) -> JsonText | None:
-    return None if data is None else to_json_text(data)

@@ -20,9 +20,10 @@ from urllib.parse import quote, unquote
 from automation.errors import BacklogFull
 from automation.events.http_binding import STRUCTURED
 from automation.outbox.cloudevents import Message
-from automation.periodic_tasks import Isolated, ShouldStop, TaskCursor, TaskLease
+from automation.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
 from automation.requesters import PLATFORM, requester
+from automation.task_leases import TaskCursor, TaskLease
 from automation.threads import BoundedExecutor
 from components.naming import DELAYED_EVENTS
 from kn_common.state_storage.system import System

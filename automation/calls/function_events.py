@@ -12,7 +12,8 @@ from automation.dead_letters.model import REJECTION_ATTRIBUTE
 from automation.errors import EventNotAllowed, InvalidEvent
 from automation.events import event_rules
 from automation.events.event_rules import is_nested
-from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, header_attributes
+from automation.events.field_readers import format_value, header_attributes
+from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import PREFIX, TRACE, is_structured
 from automation.events.model import FunctionId
 from automation.events.size_limits import MAX_ATTRIBUTES_BYTES, MAX_START_ATTRIBUTES_BYTES

@@ -11,11 +11,13 @@ from functools import partial
 from typing import Any, Final
 
 from automation.calls.custom_events import CustomEventRouter, contains_events
-from automation.calls.invoker import Invoker, SignedInvocations
+from automation.calls.invoker import Invoker
 from automation.calls.job_runs import JobRuns
-from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
+from automation.calls.messages import direct_request
+from automation.calls.responses import MIN_ERROR_STATUS, as_entry, withheld_error
+from automation.calls.signed_invocations import SignedInvocations
 from automation.errors import PlatformError
-from automation.events.field_readers import tenant_of
+from automation.events.function_ids import tenant_of
 from automation.events.model import CustomEvent, FunctionId, Invocation, JobStart, Reply, ResponseEvent
 from automation.functions import replies
 from automation.periodic_tasks import LOGS, RUNS, PeriodicTasks

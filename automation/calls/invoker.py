@@ -1,19 +1,15 @@
-"""Invokes functions, and reports why a function did not respond."""
+"""Invokes functions through the Broker, or directly if the sender waits for the response."""
 
-import asyncio
 import datetime
-import hashlib
-import json
-import logging
-from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from automation import large_payloads
-from automation.calls import messages
+from automation.calls import messages, responses
 from automation.calls.function_events import check_event, parsing_cost
-from automation.calls.messages import (
+from automation.calls.process_exits import RESTART_SECONDS, ProcessExits
+from automation.calls.responses import (
     MAX_RESPONSE_BYTES,
     FunctionResponse,
     InvocationInterrupted,
@@ -21,226 +17,19 @@ from automation.calls.messages import (
 )
 from automation.calls.slots import InvocationSlots
 from automation.errors import (
-    DependencyUnavailable,
     FunctionBroken,
     FunctionNotReady,
     FunctionUnknown,
     InvalidEvent,
-    InvocationInProgress,
-    PlatformError,
-    Saturated,
 )
-from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent
-from automation.functions.pod_status import ProcessExit, last_container_exit, process_exits
+from automation.events.model import FunctionId, Invocation, Reply, ResponseEvent
 from automation.functions.replies import ACCEPTED, nothing_planned
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import EventRejected, EventSink
-from automation.periodic_tasks import Isolated
-from automation.ports import ObjectStore
+from automation.outbox.sinks import EventRejected, EventSink
 from automation.requesters import requester
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
-
-# Runs a signed invocation only once across replicas, because anyone who saw it could replay it.
-#
-#     runs/signed/{hash of message and event}/{attempt}    the attempt's deadline, or the reply
-#
-# The replica that creates an attempt's object owns the attempt. If an attempt fails or its replica exits, the
-# next one follows. A sender that retries after an error or a timeout therefore gets the stored response or a
-# new attempt.
-
-FOLDER: Final = "runs/signed/"
-MAX_ATTEMPTS: Final = 100
-
-_LOG: Final = logging.getLogger(__name__)
-
-
-class SignedInvocations:
-    """Deduplicates signed invocations. An attempt takes less than `seconds`."""
-
-    def __init__(
-        self,
-        objects: ObjectStore,
-        now: Callable[[], datetime.datetime],
-        *,
-        seconds: float,
-        system: System = REAL,
-    ) -> None:
-        self._system = system
-        self._objects = objects
-        self._now = now
-        self._seconds = seconds
-
-    async def run_once(self, meta: EventMeta, invoke: Callable[[], Awaitable[Reply]]) -> Reply:
-        """Return the reply of `invoke`, or of an earlier attempt with the same message and event.
-
-        Raises InvocationInProgress, Saturated, DependencyUnavailable and the errors of `invoke`.
-        """
-        if not meta.message_id or meta.dry_run:
-            return await invoke()
-        attempt = await asyncio.to_thread(self._start_attempt, meta)
-        if isinstance(attempt, Reply):
-            return attempt
-        try:
-            reply = await invoke()
-        except PlatformError:
-            await asyncio.to_thread(self._finish_attempt, attempt, _deadline_marker(0))
-            raise
-        await asyncio.to_thread(
-            self._finish_attempt, attempt, _encode_reply(reply) if _is_final(reply) else _deadline_marker(0)
-        )
-        return reply
-
-    def _start_attempt(self, meta: EventMeta) -> str | Reply:
-        """Return the key of a new attempt, or the reply of an earlier one."""
-        names = json.dumps([meta.message_id, meta.source, meta.id, meta.type])
-        folder, now = FOLDER + hashlib.sha256(names.encode()).hexdigest(), self._now().timestamp()
-        marker = json.dumps({"until": now + self._seconds, "attempt": self._system.uuid().hex}).encode()
-        for number in range(MAX_ATTEMPTS):
-            key = f"{folder}/{number}"
-            stored = self._claim(key, marker)
-            if stored == marker:
-                return key
-            head, _, body = (stored or _deadline_marker(now + 1)).partition(b"\n")
-            record = json.loads(head)
-            if "reply" in record:
-                return _decode_reply(record, body)
-            if record["until"] > now:
-                raise InvocationInProgress(
-                    "this invocation is still in progress; resend it with the same IDs to get its response"
-                )
-        raise Saturated(
-            f"this invocation has failed {MAX_ATTEMPTS} times; send it as a new message with new IDs"
-        )
-
-    def _claim(self, key: str, marker: bytes) -> bytes | None:
-        """Create the object unless it exists, and return its content.
-
-        If the response to a PUT is lost, the result is an error, or a conflict when the client retries. The
-        marker is unique, so the content shows whether the write succeeded.
-        """
-        try:
-            return marker if self._objects.create(key, marker) else self._objects.get(key)
-        except DependencyUnavailable:
-            if self._objects.get(key) != marker:
-                raise
-            return marker
-
-    def _finish_attempt(self, key: str, outcome: bytes) -> None:
-        """Record the outcome. If that fails, a retry starts a new attempt after this one expires."""
-        try:
-            self._objects.put(key, outcome, "application/octet-stream")
-        except PlatformError as error:
-            _LOG.warning("failed to store the response of a signed invocation", exc_info=error)
-
-
-def _is_final(reply: Reply) -> bool:
-    """Return whether a duplicate gets this reply. A run with an ID deduplicates its own event."""
-    return reply.answer.status < messages.MIN_ERROR_STATUS if reply.answer else "run_id" not in reply.fields
-
-
-def _deadline_marker(time: float) -> bytes:
-    return json.dumps({"until": time}).encode()
-
-
-def _encode_reply(reply: Reply) -> bytes:
-    """Encode a reply as a JSON line followed by the response body, which may be megabytes."""
-    response = reply.answer
-    head = {"reply": [reply.status, reply.message, reply.fields]}
-    response_head = {"answer": [response.status, dict(response.headers)]} if response else {}
-    return json.dumps({**head, **response_head}).encode() + b"\n" + (response.body if response else b"")
-
-
-def _decode_reply(record: Mapping[str, Any], body: bytes) -> Reply:
-    status, message, fields = record["reply"]
-    response = None
-    if "answer" in record:
-        response = ResponseEvent(status=record["answer"][0], headers=record["answer"][1], body=body)
-    return Reply(status=status, message=message, fields=fields, answer=response, repeated=True)
-
-
-# Records how function processes exited, because Kubernetes loses that when it deletes their pods.
-
-PROCESS_EXIT_POLL_SECONDS: Final = 10.0
-"""Interval at which pods are polled for process exits. Idle pods live for 30 seconds."""
-
-Json = Mapping[str, Any]
-
-RESTART_SECONDS: Final = 300.0
-"""Maximum backoff before Kubernetes restarts a container."""
-STATUS_DELAY_SECONDS: Final = 3.0
-"""Time until an exit appears in a pod's status. The kubelet polls every second."""
-_PAUSE_SECONDS: Final = 0.2
-_RETENTION: Final = datetime.timedelta(days=1)
-_MAX_EXITS_PER_FUNCTION: Final = 16
-_SERVICE_LABEL: Final = "serving.knative.dev/service"
-
-
-class ProcessExits:
-    """Retains function process exits for a day, because the pods are deleted after a minute.
-
-    `pods` lists the pods of one function or of all, and raises DependencyUnavailable. Thread-safe.
-    """
-
-    def __init__(self, pods: Callable[[FunctionId | None], Iterable[Json]], system: System = REAL) -> None:
-        self._system = system
-        self._pods = pods
-        self._exits: dict[str, deque[ProcessExit]] = {}
-        self._lock = system.lock()
-
-    def run_once(self, should_stop: Callable[[], bool]) -> int:
-        """Read all pods, and return the number of functions with a recorded exit."""
-        self._record(self._pods(None))
-        oldest = self._system.now() - _RETENTION
-        with self._lock:
-            self._exits = {name: exits for name, exits in self._exits.items() if exits[-1].at > oldest}
-            return len(self._exits)
-
-    def wait(
-        self, function: FunctionId, since: datetime.datetime, seconds: float = STATUS_DELAY_SECONDS
-    ) -> ProcessExit | None:
-        """Wait until Kubernetes reports an exit after `since`, and return the latest one or None."""
-        deadline = self._system.monotonic() + seconds
-        while True:
-            try:
-                pods = list(self._pods(function))
-            except DependencyUnavailable:
-                pods = []
-            self._record(pods)
-            last_exit = last_container_exit(pods, since)
-            if last_exit or self._system.monotonic() + _PAUSE_SECONDS > deadline:
-                return last_exit
-            self._system.sleep(_PAUSE_SECONDS)
-
-    def last_before(self, name: str, until: datetime.datetime, revision: str = "") -> ProcessExit | None:
-        """Return the last known exit up to a time. `name` is the function's Kubernetes name.
-
-        If `revision` is set, exits of other Knative revisions are ignored.
-        """
-        with self._lock:
-            exits = [process_exit for process_exit in self._exits.get(name, ()) if process_exit.at <= until]
-        return max(
-            (process_exit for process_exit in exits if revision in ("", process_exit.revision)), default=None
-        )
-
-    def count(self, name: str, since: datetime.datetime) -> int:
-        """Return the number of known exits since a time. `name` is the function's Kubernetes name."""
-        with self._lock:
-            return sum(process_exit.at >= since for process_exit in self._exits.get(name, ()))
-
-    def _record(self, pods: Iterable[Json]) -> None:
-        with self._lock:
-            for pod in pods:
-                name = pod["metadata"].get("labels", {}).get(_SERVICE_LABEL, "")
-                with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
-                    for process_exit in process_exits(pod):
-                        exits = self._exits.setdefault(name, deque(maxlen=_MAX_EXITS_PER_FUNCTION))
-                        if process_exit.at not in [recorded.at for recorded in exits]:
-                            exits.append(process_exit)
-
-
-# Invokes functions through the Broker, or directly if the sender waits for the response.
 
 MAX_CONCURRENT_INVOCATIONS: Final = 32
 """Maximum concurrent direct invocations of one function. Each holds an idle thread."""
@@ -406,7 +195,7 @@ class Invoker:
             if response and is_checked and "ce-type" in response.headers:
                 response = _check_response(invocation.function, response)
         except ResponseWithheld as error:
-            return _to_reply(invocation, messages.withheld_error(invocation, name, str(error), self._now()))
+            return _to_reply(invocation, responses.withheld_error(invocation, name, str(error), self._now()))
         except InvocationInterrupted as error:
             process_exit = self._process_exits.wait(invocation.function, now)
             reason = (
@@ -414,8 +203,8 @@ class Invoker:
                 if process_exit
                 else str(error)
             )
-            return _to_reply(invocation, messages.interrupted_error(invocation, name, reason, self._now()))
-        if response and messages.has_no_revision(response, state):
+            return _to_reply(invocation, responses.interrupted_error(invocation, name, reason, self._now()))
+        if response and responses.has_no_revision(response, state):
             raise FunctionNotReady(f"{invocation.function} is not ready yet: no revision is serving traffic")
         if response is None:
             since = now - datetime.timedelta(seconds=RESTART_SECONDS)
@@ -426,7 +215,7 @@ class Invoker:
                 else ""
             )
             return _to_reply(
-                invocation, messages.timeout_error(invocation, name, seconds, self._now(), reason)
+                invocation, responses.timeout_error(invocation, name, seconds, self._now(), reason)
             )
         response_fields = (response.status, response.headers, response.body)
         # Only a response that is not yet a CloudEvent has to be parsed.
@@ -434,7 +223,7 @@ class Invoker:
         return _to_reply(
             invocation,
             large_payloads.run_blocking(
-                length, messages.response_as_event, invocation, name, *response_fields, self._now()
+                length, responses.response_as_event, invocation, name, *response_fields, self._now()
             ),
         )
 

@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from automation.calls.chains import MAX_RECURRENCES, Chain, link_of
-from automation.calls.subscribers import Subscription, parse_event_types
+from automation.calls.event_routes import parse_event_types
+from automation.calls.subscribers import Subscription
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
 

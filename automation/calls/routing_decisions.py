@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from automation.events.field_readers import tenant_of
+from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
 
 MEDIA_TYPE: Final = "application/vnd.knative-lambda.subscribers+json"

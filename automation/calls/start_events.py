@@ -14,7 +14,9 @@ from automation.events.encoding import to_binary_headers, to_structured_body
 from automation.events.http_binding import STRUCTURED, media_type
 from automation.events.http_event import HttpEvent
 from automation.events.json_members import read_members, replace_members
-from automation.events.model import FunctionId, JsonText, derive_event_id
+from automation.events.json_text import JsonText
+from automation.events.model import FunctionId
+from automation.events.outbox_events import derive_event_id
 from automation.events.size_limits import MAX_DATA_BYTES, MAX_EMBEDDED_DATA_BYTES, MAX_EVENT_BYTES
 from automation.outbox.cloudevents import Message
 from components.manifests.function import START_EVENT, start_source

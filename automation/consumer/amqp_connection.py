@@ -17,8 +17,8 @@ import pamqp.frame
 from pamqp import base, commands, header, heartbeat
 
 from automation.consumer import amqp_frames as frames
-from automation.dead_letters import rabbitmq
-from automation.dead_letters.rabbitmq import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS, Server
+from automation.dead_letters import rabbitmq_connections
+from automation.dead_letters.rabbitmq_connections import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS, Server
 from automation.events.amqp_message import AmqpMessage
 
 OnMessage = Callable[[int, AmqpMessage], None]
@@ -99,10 +99,15 @@ class AmqpConnection(asyncio.Protocol):
         url = urlsplit(server.url)
         async with asyncio.timeout(CONNECT_SECONDS):
             _, connection = await asyncio.get_running_loop().create_connection(
-                cls, url.hostname or "", url.port or _PORTS[url.scheme], ssl=rabbitmq.ssl_context(server)
+                cls,
+                url.hostname or "",
+                url.port or _PORTS[url.scheme],
+                ssl=rabbitmq_connections.ssl_context(server),
             )
             try:
-                await connection._log_in(*rabbitmq.read_credentials(server), unquote(url.path[1:]) or "/")
+                await connection._log_in(
+                    *rabbitmq_connections.read_credentials(server), unquote(url.path[1:]) or "/"
+                )
             except BaseException:
                 connection.abort("the login failed")
                 raise
@@ -114,7 +119,7 @@ class AmqpConnection(asyncio.Protocol):
         login = commands.Connection.StartOk(cast(Any, properties), response=f"\0{user}\0{password}")
         await self.call(login, channel=0)
         tuning = commands.Connection.TuneOk(
-            frames.CHANNEL, frames.MAX_FRAME_BYTES, rabbitmq.HEARTBEAT_SECONDS
+            frames.CHANNEL, frames.MAX_FRAME_BYTES, rabbitmq_connections.HEARTBEAT_SECONDS
         )
         self._send(tuning, channel=0)
         await self.call(commands.Connection.Open(virtual_host), channel=0)
@@ -333,9 +338,9 @@ class AmqpConnection(asyncio.Protocol):
             self._last_received = now
         if now - oldest > CONFIRM_TIMEOUT_SECONDS:
             self.abort(f"RabbitMQ did not confirm an event within {CONFIRM_TIMEOUT_SECONDS:g} seconds")
-        elif now - self._last_received > _MISSED_HEARTBEATS * rabbitmq.HEARTBEAT_SECONDS:
+        elif now - self._last_received > _MISSED_HEARTBEATS * rabbitmq_connections.HEARTBEAT_SECONDS:
             self.abort("RabbitMQ stopped sending heartbeats")
-        elif now - self._last_heartbeat >= rabbitmq.HEARTBEAT_SECONDS / 2:
+        elif now - self._last_heartbeat >= rabbitmq_connections.HEARTBEAT_SECONDS / 2:
             self._last_heartbeat = now
             self._send(heartbeat.Heartbeat(), channel=0)
         self._loop.call_later(_CHECK_SECONDS, self._check_liveness)

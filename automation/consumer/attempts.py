@@ -14,7 +14,7 @@ from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
 from automation.consumer.subscriptions import RoutableEvent, Subscriptions, parse_routable, read_decision
-from automation.dead_letters.model import is_retryable_status
+from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId

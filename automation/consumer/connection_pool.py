@@ -4,7 +4,7 @@ import asyncio
 from typing import Final
 
 from automation.consumer.amqp_connection import AmqpConnection
-from automation.dead_letters.rabbitmq import Server
+from automation.dead_letters.rabbitmq_connections import Server
 
 _CONNECTIONS: Final = 4
 """RabbitMQ processes a connection's requests one at a time, and each read waits for its disk."""

@@ -20,7 +20,7 @@ from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
-from automation.dead_letters.model import is_retryable_status
+from automation.dead_letters.causes import is_retryable_status
 from automation.events.amqp_message import AmqpMessage
 from components.manifests.trigger import MAX_PARALLELISM
 

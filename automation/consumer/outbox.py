@@ -18,13 +18,8 @@ from automation.consumer.amqp_connection import PublishingBlocked, QueueFull, Un
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.replica import Replica
 from automation.consumer.routes import Destination
-from automation.dead_letters.model import (
-    REJECTED,
-    ROUTE_HEADER,
-    failure_attributes,
-    to_stored_message,
-    with_failure,
-)
+from automation.dead_letters.causes import REJECTED
+from automation.dead_letters.model import ROUTE_HEADER, failure_attributes, to_stored_message, with_failure
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_event import parse_http_event

@@ -4,7 +4,7 @@ import asyncio
 from typing import Any
 
 from automation.consumer.amqp_connection import AmqpConnection
-from automation.dead_letters.rabbitmq import Server
+from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.amqp_message import AmqpMessage
 
 

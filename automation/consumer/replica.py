@@ -5,7 +5,7 @@ from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.publisher import Publisher
 from automation.consumer.queues import Queues
-from automation.dead_letters.rabbitmq import Server
+from automation.dead_letters.rabbitmq_connections import Server
 from kn_common.state_storage.system import REAL, System
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin
 
-from automation.events.field_readers import tenant_of
+from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
 from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source

@@ -1,8 +1,12 @@
-"""Stores dead letters in a folder for the local platform, and extracts rejected events."""
+"""The local platform's dead-letter store, which keeps one file per dead letter in a folder.
+
+Each file is `{"received": time, "event": CloudEvent as JSON}`, as written by local.emulator.eventing.
+Replays are posted to a Broker. A file lock admits one process at a time. Each call reads all files, which
+is fast enough for hundreds of dead letters but not for thousands.
+"""
 
 import asyncio
 import base64
-import dataclasses
 import datetime
 import fcntl
 import json
@@ -10,14 +14,17 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
-from urllib.parse import quote, urlsplit
+from typing import Final
+from urllib.parse import quote
 
 import urllib3
 
+from automation.dead_letters.causes import REJECTED
 from automation.dead_letters.model import (
-    REJECTED,
-    REJECTION_ATTRIBUTE,
+    replay_count,
+    to_stored_message,
+)
+from automation.dead_letters.stores import (
     DeadLetterQueue,
     DeadLetterStoreUnavailable,
     QueueInUse,
@@ -26,23 +33,14 @@ from automation.dead_letters.model import (
     ReplayTarget,
     SelectedMessage,
     Visit,
-    failure_attributes,
-    replay_count,
-    to_stored_message,
 )
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
-from automation.events.http_binding import STRUCTURED, TRACE, is_structured
-from automation.events.http_event import HttpEvent, parse_http_event, structured_attributes
+from automation.events.http_binding import STRUCTURED, is_structured
+from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.json_members import read_members
-from automation.events.model import JsonText, encode, to_json_text
+from automation.events.json_text import JsonText, encode, to_json_text
 from kn_common.state_storage.system import REAL, System
-
-# The local platform's dead-letter store, which keeps one file per dead letter in a folder.
-#
-# Each file is `{"received": time, "event": CloudEvent as JSON}`, as written by local.emulator.eventing.
-# Replays are posted to a Broker. A file lock admits one process at a time. Each call reads all files, which
-# is fast enough for hundreds of dead letters but not for thousands.
 
 _LOCK_FILE: Final = ".desk"
 _TIMEOUT_SECONDS: Final = 10.0
@@ -203,38 +201,3 @@ def _event(message: AmqpMessage) -> JsonText:
     if message.content_type:
         attributes["datacontenttype"] = message.content_type
     return to_json_text({**attributes, "data_base64": base64.b64encode(message.body).decode()})
-
-
-# Extracts permanently rejected events from the function responses that contain them.
-#
-# eventing-rabbitmq's dispatcher creates no dead letter for such an event. It counts a 4xx as delivered, and
-# publishes the function's response to the Broker. A Trigger sends these responses to the sink.
-
-
-def extract_rejected_event(letter: HttpEvent, host: str) -> HttpEvent:
-    """Return the rejected event in a function's response. Other dead letters are not changed.
-
-    `host` is the sink's own host, from the request. A response that another receiver did not accept is itself
-    a dead letter. A response that cannot be parsed is not changed.
-    """
-    destination = letter.attributes.get("knativeerrordest")
-    if REJECTION_ATTRIBUTE not in letter.attributes or (destination and urlsplit(destination).netloc != host):
-        return letter
-    try:
-        return _unwrap_event(letter)
-    except (InvalidEvent, ValueError, KeyError, TypeError, AttributeError):
-        return letter
-
-
-def _unwrap_event(response: HttpEvent) -> HttpEvent:
-    data: dict[str, Any] = json.loads(response.body)
-    rejected = data.pop("deadLetter")
-    event = rejected["event"]
-    body = base64.b64decode(event.pop("data_base64"), validate=True)
-    content_type = event.pop("datacontenttype", "")
-    function = f"http://{data['functionName']}.{data['namespace']}.svc.cluster.local"
-    error_data = json.dumps(data, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
-    trace = {name: response.attributes[name] for name in TRACE if name in response.attributes}
-    attributes = {**trace, **event, **failure_attributes(rejected["status"], function, error_data)}
-    dead_letter = parse_http_event([("content-type", STRUCTURED)], json.dumps(attributes).encode())
-    return dataclasses.replace(dead_letter, content_type=content_type, body=body, structured=False)

@@ -12,8 +12,10 @@ from dataclasses import dataclass, field
 from itertools import compress
 from typing import Any, Final, Protocol
 
-from automation.dead_letters.model import (
-    SUBSCRIBER_DOWN,
+from automation.dead_letters.causes import SUBSCRIBER_DOWN
+from automation.dead_letters.filters import Query
+from automation.dead_letters.overflow import OverflowPass
+from automation.dead_letters.stores import (
     DeadLetterQueue,
     QueueSession,
     QueueSessions,
@@ -22,7 +24,6 @@ from automation.dead_letters.model import (
     SelectedMessage,
     Visit,
 )
-from automation.dead_letters.overflow import OverflowPass
 from automation.dead_letters.tenant_replays import check_replay
 from automation.dead_letters.views import (
     CATEGORIES,
@@ -30,7 +31,6 @@ from automation.dead_letters.views import (
     TRANSIENT,
     DeadLetterInfo,
     NotReplayable,
-    Query,
     describe,
     detail,
     to_replay_message,

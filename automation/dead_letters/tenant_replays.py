@@ -12,7 +12,8 @@ from urllib.parse import unquote
 from automation.dead_letters.views import NotReplayable
 from automation.errors import EventNotAllowed, InvalidEvent
 from automation.events.amqp_message import AmqpMessage
-from automation.events.field_readers import TENANT_ATTRIBUTE, header_text
+from automation.events.field_readers import header_text
+from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import HOLDS_EVENTS, is_structured
 from automation.events.http_event import structured_attributes
 from automation.events.tenant_checks import INVOCATION_TYPE, check_tenant_event, read_invoked_function

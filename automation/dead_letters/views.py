@@ -1,43 +1,34 @@
-"""Describes and filters dead letters for the REST API, the CLI and the console."""
+"""Metadata of a stored dead letter, and the event that a replay publishes.
+
+All metadata is in the message itself, whether our sink, the dispatcher or RabbitMQ stored it. RabbitMQ
+dead-letters the messages that a RabbitmqSource rejects.
+"""
 
 import base64
 import datetime
 import hashlib
-import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
-from automation import untrusted_json
 from automation.dead_letters import model
+from automation.dead_letters.causes import REJECTED, cause_of, is_overflow, last_death, reason_of
+from automation.dead_letters.display import WORDS
 from automation.dead_letters.model import (
     FAILURE_ATTRIBUTES,
-    REJECTED,
     REJECTION_ATTRIBUTE,
     REPLAY_COUNT_ATTRIBUTE,
     ROUTE_HEADER,
-    cause_of,
-    is_overflow,
-    last_death,
-    reason_of,
     replay_count,
 )
-from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage, with_knative_binding
-from automation.events.field_readers import TENANT_ATTRIBUTE, tenant_of
+from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.http_event import structured_attributes
 from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
-from automation.functions import texts
-from components import stages
 from components.manifests.function import START_EVENT, start_source
-
-# Metadata of a stored dead letter, and the event that a replay publishes.
-#
-# All metadata is in the message itself, whether our sink, the dispatcher or RabbitMQ stored it. RabbitMQ
-# dead-letters the messages that a RabbitmqSource rejects.
 
 TRANSIENT: Final = "transient"
 PERMANENT: Final = "permanent"
@@ -50,22 +41,6 @@ CATEGORIES: Final = (TRANSIENT, PERMANENT, POISON)
 - poison: the event failed again after too many replays.
 """
 
-WORDS: Final[Mapping[str, str]] = {
-    model.SUBSCRIBER_DOWN: "The subscriber did not respond",
-    model.TIMEOUT: "The subscriber timed out",
-    model.DEPENDENCY: "A dependency of the subscriber was unavailable",
-    model.QUEUE_FULL: "The subscriber was overloaded",
-    model.CONFLICT: "The subscriber was busy with another event",
-    model.SYSTEM: "The subscriber failed",
-    model.VALIDATION: "The event was invalid, or the handler raised a type or value error",
-    model.RUNTIME: "The function's code failed",
-    model.DENIED: "The sender lacks a permission",
-    model.NOT_FOUND: "The event's subject did not exist",
-    model.OUTDATED: "The plan was outdated",
-    model.REFUSED: "The subscriber rejected the event",
-    model.UNKNOWN: "The cause is unknown",
-}
-"""A description of each cause for users."""
 CAUSES: Final = tuple(WORDS)
 
 MAX_NAMED: Final = 6
@@ -317,195 +292,3 @@ def _decode_error_data(encoded: str) -> str | None:
         return base64.b64decode(encoded, validate=True).decode(errors="replace") or None
     except ValueError:
         return encoded or None
-
-
-# Selects dead letters by the filter and the age limits in a request.
-#
-#   filter   `category=transient,type=network.notifi.lambda.build.start`: all conditions must match
-#   maxAge   `24h`, `30m`, `90s`, `7d`: maximum age
-#   minAge   minimum age, in the same format
-#
-# Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
-# which may name a stage), id (the event ID) and letter (the dead letter's ID). A value that ends in `*`
-# matches a prefix.
-
-MAX_COUNT: Final = 1000
-"""Maximum number of dead letters that one request may list, replay or purge."""
-
-_FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], str]]] = {
-    "category": lambda kept: kept.category,
-    "reason": lambda kept: kept.reason,
-    "cause": lambda kept: kept.cause,
-    "type": lambda kept: kept.attributes.get("type", ""),
-    "source": lambda kept: kept.attributes.get("source", ""),
-    "third_party": lambda kept: kept.third_party,
-    "tenant": lambda kept: kept.owner,
-    "id": lambda kept: kept.attributes.get("id", ""),
-    "letter": lambda kept: kept.id,
-}
-_ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
-"""Allowed values of some keys, so that a typo is an error instead of an empty result."""
-_ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
-_UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_AGE: Final = re.compile(r"(\d{1,7})([smhd])")
-
-
-@dataclass(frozen=True, kw_only=True)
-class Query:
-    """Conditions for dead letters, and their maximum number."""
-
-    wanted: Mapping[str, str] = field(default_factory=dict)
-    """Required values by key. All of them must match."""
-    tenant: str = ""
-    """The required owner. Empty means any."""
-    max_age_seconds: float | None = None
-    min_age_seconds: float = 0.0
-    count: int = 10
-    """Maximum number of dead letters."""
-
-    def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
-        """Return whether a dead letter matches."""
-        if not stages.includes(self.tenant, info.owner):
-            return False
-        age = info.age_seconds(now)
-        if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
-            return False
-        return all(_matches_pattern(_FILTER_KEYS[key](info), value) for key, value in self.wanted.items())
-
-
-def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
-    """Parse the query in a request's fields. Raises InvalidEvent, listing all problems.
-
-    `count` is the default number of dead letters. `also` names further allowed fields.
-    """
-    problems = [
-        f"{name}: unknown field; allowed: {', '.join(sorted({*_FIELDS, *also}))}"
-        for name in fields
-        if name not in _FIELDS and name not in also
-    ]
-    query = Query(
-        wanted=_parse_filter(fields.get("filter", ""), problems),
-        max_age_seconds=_parse_age("maxAge", fields, problems),
-        min_age_seconds=_parse_age("minAge", fields, problems) or 0.0,
-        count=_parse_count(fields.get("count", count), problems),
-    )
-    if problems:
-        raise InvalidEvent("invalid dead-letter request", details=tuple(problems))
-    return query
-
-
-_FIELDS: Final = ("filter", "maxAge", "minAge", "count")
-
-
-def _matches_pattern(value: str, pattern: str) -> bool:
-    return value.startswith(pattern[:-1]) if pattern.endswith("*") else value == pattern
-
-
-def _parse_filter(text: Any, problems: list[str]) -> dict[str, str]:
-    if not isinstance(text, str):
-        problems.append("filter: must be a string of comma-separated key=value pairs")
-        return {}
-    conditions: dict[str, str] = {}
-    for part in filter(None, (part.strip() for part in text.split(","))):
-        key, sign, value = part.partition("=")
-        key = _ALIASES.get(key, key)
-        if not sign or key not in _FILTER_KEYS:
-            problems.append(
-                f"filter: {part[:80]!a} is not allowed; allowed: key=value with one of the keys "
-                f"{', '.join(_FILTER_KEYS)}"
-            )
-        elif key in _ALLOWED_VALUES and not any(
-            _matches_pattern(allowed, value) for allowed in _ALLOWED_VALUES[key]
-        ):
-            problems.append(
-                f"filter: {key} {value[:80]!a} is not allowed; allowed: {', '.join(_ALLOWED_VALUES[key])}"
-            )
-        else:
-            conditions[key] = value
-    return conditions
-
-
-def _parse_age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | None:
-    text = fields.get(name)
-    if text is None or text == "":
-        return None
-    match = _AGE.fullmatch(text) if isinstance(text, str) else None
-    if match is None:
-        problems.append(
-            f"{name}: {str(text)[:80]!a} is not allowed; allowed: a number followed by s, m, h or d, such "
-            "as 24h"
-        )
-        return None
-    return float(int(match[1]) * _UNITS[match[2]])
-
-
-def _parse_count(value: Any, problems: list[str]) -> int:
-    text = str(value)
-    if isinstance(value, bool) or not re.fullmatch(r"[0-9]{1,6}", text) or not 1 <= int(text) <= MAX_COUNT:
-        problems.append(f"count: {text[:80]!a} is not allowed; allowed: 1 to {MAX_COUNT}")
-        return 1
-    return int(text)
-
-
-# Formats dead letters for the CLI and the console.
-#
-# The input is the JSON of the REST API. Dead letters from an earlier release have no `call`.
-
-Json = Mapping[str, Any]
-
-
-def function_of(letter: Json) -> str:
-    """Return the function that a dead letter's event targets or concerns, or an empty string."""
-    if call := letter.get("call"):
-        return str(call["function"])
-    event_type, subject = letter["type"] or "", letter["subject"] or ""
-    return subject if texts.short_event_type(event_type) != event_type and subject.count("/") == 1 else ""
-
-
-def kind_of(letter: Json) -> str:
-    """Return the kind of the event that the sender originally sent."""
-    return texts.invocation_kind((letter.get("call") or letter)["type"] or "an event without a type")
-
-
-def title_of(letter: Json) -> str:
-    """Return a dead letter's title: the original subject, or else the kind of its event."""
-    subject = (letter.get("call") or letter)["subject"]
-    return str(subject) if subject and subject != function_of(letter) else kind_of(letter)
-
-
-def run_of(letter: Json) -> str:
-    """Return the run ID of a dead letter's failed invocation. Empty if it is not an invocation."""
-    return str((letter.get("call") or {}).get("run_id", ""))
-
-
-def error_of(letter: Json) -> str:
-    """Return the error message in the receiver's response, or an empty string."""
-    response = _parse_json_or_text(letter.get("error_data") or "")
-    error = response.get("error") if isinstance(response, dict) else None
-    message = error.get("message") if isinstance(error, dict) else error
-    return message if isinstance(message, str) else ""
-
-
-def data_of(letter: Json) -> Any:
-    """Return a dead letter's data as a handler receives it: JSON, text or None."""
-    if letter.get("data") is None:
-        return _decode_base64(letter.get("data_base64") or "")
-    data = _parse_json_or_text(letter["data"])
-    if isinstance(data, dict) and is_structured(letter.get("content_type")):
-        return _decode_base64(data["data_base64"]) if "data_base64" in data else data.get("data")
-    return data
-
-
-def _decode_base64(encoded: Any) -> Any:
-    """Decode base64 as JSON or text. Return a short description for binary data."""
-    try:
-        data = base64.b64decode(encoded)
-        return _parse_json_or_text(data.decode())
-    except UnicodeDecodeError:
-        return f"{texts.pluralize(len(data), 'byte')} of binary data"
-    except (ValueError, TypeError):
-        return encoded
-
-
-def _parse_json_or_text(text: str) -> Any:
-    return untrusted_json.loads_or_text(text) if text else None

@@ -32,7 +32,8 @@ from automation.durable.operations import (
 )
 from automation.durable.run_state import Execution
 from automation.errors import FunctionNotReady
-from automation.events.model import EventMeta, FunctionId, Invocation, JsonText
+from automation.events.json_text import JsonText
+from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Deployment, FunctionState
 from automation.requesters import requester

@@ -8,12 +8,13 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote
 
-from automation.calls import messages
+from automation.calls import messages, responses
 from automation.calls.custom_events import are_events
 from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
-from automation.calls.messages import FunctionResponse, InvocationInterrupted, ResponseWithheld
+from automation.calls.responses import FunctionResponse, InvocationInterrupted, ResponseWithheld
 from automation.durable.environment import InvocationOutcome
-from automation.durable.journal import Journal, OpenRun, OpenRuns
+from automation.durable.journal import Journal
+from automation.durable.open_runs import OpenRun, OpenRuns
 from automation.durable.operations import (
     CALLBACK,
     FAILED,
@@ -24,27 +25,19 @@ from automation.durable.operations import (
 )
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED, Execution
-from automation.durable.runs import find_step_id
+from automation.durable.run_steps import find_step_id
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Durable
-from automation.events.field_readers import TENANT_ATTRIBUTE
+from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED
-from automation.events.model import (
-    EventMeta,
-    FunctionId,
-    Invocation,
-    JsonText,
-    Reply,
-    ResponseEvent,
-    Sender,
-    derive_event_id,
-    encode,
-)
+from automation.events.json_text import JsonText, encode
+from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent, Sender
+from automation.events.outbox_events import derive_event_id
 from automation.events.types import TYPE_PREFIX
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import EventRejected, EventSink
+from automation.outbox.sinks import EventRejected, EventSink
 from automation.ports import ObjectStore
 from automation.runs.record import (
     CANCELLED,
@@ -324,7 +317,7 @@ class DurableFunctions:
         context = self._scheduler_context(execution)
         if execution.status == SUCCEEDED:
             result = {"statusCode": 200, "body": _parse_result(execution.result)}
-            return messages.response_event(
+            return responses.response_event(
                 invocation, function.name, 200, {**context, "result": result}, ended_at
             )
         error = execution.error or {}
@@ -333,7 +326,7 @@ class DurableFunctions:
             "message": f"{error.get('ErrorType') or execution.status}: {error.get('ErrorMessage') or ''}",
             "retryable": False,
         }
-        return messages.response_event(
+        return responses.response_event(
             invocation, function.name, 500, {**context, "error": error_fields}, ended_at
         )
 

@@ -1,6 +1,6 @@
 """Decides when an invocation's lease must be renewed, and when another replica may take over its run."""
 
-from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, ReplicaLiveness
+from automation.durable.heartbeats import HEARTBEAT_TIMEOUT_SECONDS, ReplicaLiveness
 from automation.durable.run_state import Execution
 
 

@@ -3,7 +3,8 @@
 import math
 from collections.abc import Callable, Iterable
 
-from automation.durable.journal import Journal, ReplicaLiveness, Timer
+from automation.durable.heartbeats import ReplicaLiveness
+from automation.durable.journal import Journal, Timer
 from automation.durable.journal_entries import FENCED
 from automation.durable.run_cache import CachedRun, RunCache
 from kn_common.state_storage.system import REAL, System

@@ -4,8 +4,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from automation.durable.heartbeats import ReplicaLiveness
 from automation.durable.invocation_slots import InvocationSlots
-from automation.durable.journal import Journal, ReplicaLiveness, Timer
+from automation.durable.journal import Journal, Timer
 from automation.durable.run_cache import RunCache
 from automation.durable.wakeups import Wakeups
 from kn_common.state_storage.system import REAL, System

@@ -8,7 +8,7 @@ from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.spec import SPECVERSION_V1_0
 from cloudevents.core.v1.event import CloudEvent
 
-from automation.events.model import encode
+from automation.events.json_text import encode
 
 _FORMAT: Final = JSONFormat()
 _DATA_MEMBERS: Final = ("data", "data_base64")

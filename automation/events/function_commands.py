@@ -7,9 +7,9 @@ section of `spec` that it contains. `function_spec` parses the sections.
 from collections.abc import Mapping
 from typing import Final
 
-from automation.events import field_readers
+from automation.events import function_ids, string_formats
 from automation.events.configuration import ALL_FIELDS, SCALE_FIELDS
-from automation.events.field_readers import Fields, ParseContext, as_integer, matching, section
+from automation.events.field_readers import Fields, ParseContext, as_integer, section
 from automation.events.function_spec import aliases
 from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
@@ -26,6 +26,7 @@ from automation.events.model import (
     FunctionRollback,
     ServiceDelete,
 )
+from automation.events.string_formats import matching
 from components import stages
 
 _SECTIONS: Final = (
@@ -53,7 +54,7 @@ def identify(meta: EventMeta, fields: Fields) -> FunctionId:
     """Read the function from `metadata`, or from the top level as in other commands."""
     metadata = section(fields, "metadata")
     id_fields = metadata if metadata.has(*_ID_FIELDS) else fields
-    return field_readers.from_name(meta, id_fields)
+    return function_ids.from_name(meta, id_fields)
 
 
 def deploy(context: ParseContext) -> FunctionDeploy | FunctionRestart:
@@ -91,7 +92,7 @@ def rollback(context: ParseContext) -> FunctionRollback:
     return FunctionRollback(
         meta=context.meta,
         function=context.required_function,
-        revision=fields.text("revision", syntax=field_readers.PRINTABLE),
+        revision=fields.text("revision", syntax=string_formats.PRINTABLE),
         reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Container, Mapping
 from typing import Final
 
-from automation.events.model import JsonText, encode
+from automation.events.json_text import JsonText, encode
 
 _SEPARATOR: Final = re.compile(r"\s*(?:[{,:]\s*)?")
 _DECODER: Final = json.JSONDecoder()

@@ -1,57 +1,24 @@
-"""The typed events of the control plane, and its replies to them."""
+"""Typed events, from which the decision core derives its decisions.
+
+`automation.events.parser.parse` turns a CloudEvent's attributes and data into one of the classes below, or
+raises InvalidEvent with every problem. It accepts legacy and newer type names, and fields in snake_case or
+camelCase.
+"""
 
 import datetime
 import enum
 import functools
 import hashlib
-import json
-import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
 from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
 from automation.events.job_limits import JobChanges, JobLimits
+from automation.events.json_text import EMPTY_LIST, JsonText
 from automation.events.scan_policy import Scan
 from components import naming, stages
 from components.manifests.metadata import TENANT_LABEL
-from components.settings import delivery
-
-# JSON text that is passed on without being parsed, because it may be large.
-
-
-class JsonText(bytes):
-    """A JSON value as text, in UTF-8."""
-
-
-EMPTY_LIST: Final = JsonText(b"[]")
-
-
-def to_json_text(value: Any) -> JsonText:
-    """Return a value as compact text."""
-    return JsonText(json.dumps(value, separators=(",", ":")).encode())
-
-
-def to_unescaped_json_text(value: Any) -> JsonText:
-    """Like `to_json_text`, but keep non-ASCII characters, whose escapes would triple a large payload."""
-    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-    return JsonText(text.encode("utf-8", "backslashreplace"))  # An unpaired surrogate gets its JSON escape.
-
-
-def encode(document: Mapping[str, Any]) -> JsonText:
-    """Serialize an object as compact JSON. Members that are JsonText are inserted unchanged."""
-    members = (
-        to_json_text(name) + b":" + (value if isinstance(value, JsonText) else to_json_text(value))
-        for name, value in document.items()
-    )
-    return JsonText(b"{" + b",".join(members) + b"}")
-
-
-# Typed events, from which the decision core derives its decisions.
-#
-# `automation.events.parser.parse` turns a CloudEvent's attributes and data into one of the classes below, or
-# raises InvalidEvent with every problem. It accepts legacy and newer type names, and fields in snake_case or
-# camelCase.
 
 _ID_LABELS: Final = (TENANT_LABEL, "build.notifi.network/parser-id")
 HAS_FUNCTION_LABELS: Final = ",".join(_ID_LABELS)
@@ -589,48 +556,6 @@ class Reply:
         existing = self.fields.get("notes", ())
         assert isinstance(existing, Sequence)
         return replace(self, fields={**self.fields, "notes": [*existing, *notes]}) if notes else self
-
-
-# Outbox events: recorded together with the change that they report, and sent afterwards.
-
-PREFIX: Final = "io.knative.lambda."
-_NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "emitted.knative.lambda")
-
-
-class Kind(enum.StrEnum):
-    """Category of an event. Events are created only for enabled categories."""
-
-    LIFECYCLE = delivery.LIFECYCLE
-    ALERTS = delivery.ALERTS
-    AUDIT = delivery.AUDIT
-    CDEVENTS = delivery.CDEVENTS
-    CALLBACKS = "callbacks"
-    """Callbacks to Notifi's scheduler. They are not CloudEvents and do not go to the Broker."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class OutboxEvent:
-    """An event to send, without the attributes that are derived from its function."""
-
-    id: str
-    """An ID derived from the cause, so that it is stable when the event is recreated or resent."""
-    type: str
-    at: datetime.datetime
-    """Time of the decision that caused the event."""
-    data: Mapping[str, object]
-    kind: Kind
-    correlation_id: str = ""
-    causation_id: str = ""
-    """ID of the event that caused this one."""
-    traceparent: str = ""
-    tracestate: str = ""
-
-
-def derive_event_id(function: str, cause_source: str, cause_id: str, type: str) -> str:
-    """Derive an event ID. One cause produces at most one event of each type per function."""
-    name = "\n".join((function, cause_source, cause_id, type))
-    # A function's records can name an event with a lone surrogate, which UTF-8 cannot encode.
-    return str(uuid.uuid5(_NAMESPACE, name.encode(errors="backslashreplace").decode()))
 
 
 # The folder that indexes builds and runs by the correlation ID of their event.

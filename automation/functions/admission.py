@@ -7,8 +7,8 @@ from urllib.parse import urlsplit
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, FunctionId
-from automation.functions import build_transitions, tenant_images
-from automation.functions.rollouts import NO_LIMIT
+from automation.functions import build_results, tenant_images
+from automation.functions.rollout_limits import NO_LIMIT
 from automation.settings import AutomationSettings
 from components import naming, stages
 from components.manifests.function_connections import FUNCTIONS
@@ -52,7 +52,7 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
         raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
-    if build_transitions.names_build(event) or settings.build.source_place != naming.OWN:
+    if build_results.names_build(event) or settings.build.source_place != naming.OWN:
         return event
     tag = image.partition("@")[0]
     if problems := _foreign_image_problems(image if tag == repository else tag, event.function, settings):

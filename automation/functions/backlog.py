@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, fields
 from typing import Final, Self
 
-from automation.functions import texts
+from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
 
 LARGE_EVENTS: Final = 100
@@ -35,7 +35,9 @@ class Backlog:
         if not self.events:
             return "empty"
         age = (
-            "unknown age" if self.age_seconds is None else f"oldest {texts.format_seconds(self.age_seconds)}"
+            "unknown age"
+            if self.age_seconds is None
+            else f"oldest {time_texts.format_seconds(self.age_seconds)}"
         )
         return f"{texts.pluralize(self.events, 'event')}, {age}" + (", full" if self.full else "")
 

@@ -6,7 +6,14 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy, FunctionRollback, Reply
-from automation.functions import access, build_transitions, replies, revisions, rollouts, spec_changes
+from automation.functions import (
+    access,
+    build_results,
+    replies,
+    revisions,
+    rollouts,
+    spec_changes,
+)
 from automation.functions.build_transitions import (
     DEFAULT_HANDLER,
     start_build,
@@ -34,7 +41,7 @@ def deploy(transition: Transition) -> Decision:
 def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out a prebuilt image. A build in progress is superseded."""
     request, running = transition.request, transition.state.deployment
-    build_transitions.reject_unscanned_image(request.scan_policy, None, event.image)
+    build_results.reject_unscanned_image(request.scan_policy, None, event.image)
     base = spec_changes.base_spec(transition.state, request)
     spec = spec_changes.apply_event(base, request)
     state = transition.accept(spec)
@@ -42,7 +49,7 @@ def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     is_reset = base.handler and not spec.handler
     kept_handler = running.handler if running and not is_reset else DEFAULT_HANDLER
     handler = resolve_handler(event, spec, running) or kept_handler
-    deployment = build_transitions.prebuilt_deployment(transition, event.image, handler, spec)
+    deployment = build_results.prebuilt_deployment(transition, event.image, handler, spec)
     if running and deployment.runs_as(running) and not event.force:
         return reconfigure(transition, state, spec, handler)
     return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)

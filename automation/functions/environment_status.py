@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from automation.functions import texts
+from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
 from automation.functions.remedies import trigger_remedies
 
@@ -91,7 +91,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             )
         ]
     if observed.stalled_seconds > _STALLED_SECONDS:
-        duration = texts.format_seconds(observed.stalled_seconds)
+        duration = time_texts.format_seconds(observed.stalled_seconds)
         conditions += [
             Condition(
                 reason=Reason.STALLED,

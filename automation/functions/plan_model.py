@@ -1,111 +1,20 @@
-"""The data model of a plan: its steps, code changes, permissions and resource demand.
+"""The data model of a plan: its steps, code changes and resource demand, and its pending approval.
 
 A plan consists of the steps that the engine previews for the state after the event and its build.
 """
 
 import datetime
-import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import product
 from typing import Any, Final
 
 from automation.events.job_limits import JobLimits
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.compat_plan_lines import summarize_plan_line
-from components.manifests import function_connections, public_address
+from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
-
-# Permissions that Kubernetes objects grant: Roles, bindings, IAM roles, Secrets in variables, connections and
-# public addresses.
-#
-# A Role's rules and its bindings are separate permissions, so a plan shows a change to either.
-
-_ROLES: Final = frozenset({"Role", "ClusterRole"})
-_BINDINGS: Final = frozenset({"RoleBinding", "ClusterRoleBinding"})
-_IAM_ROLE: Final = "eks.amazonaws.com/role-arn"
-SECRET_PERMISSION: Final = re.compile(r"read Secret (?P<secret>\S+) \(entry (?P<key>\S+)\)")
-"""Matches the permissions that `_secret_permissions` yields."""
-
-
-@dataclass(frozen=True)
-class Permission:
-    """A permission of a role or an account."""
-
-    holder: str
-    """The role, account or function that has the permission."""
-    what: str
-    """The text is hashed into plan IDs. Rewording it invalidates the plans that are waiting for approval."""
-    configured: bool = False
-    """Whether it comes from the function's configuration, such as a Secret or a connection."""
-
-    def __str__(self) -> str:
-        return f"{self.holder}: {self.what}"
-
-
-def granted_permissions(manifest: Mapping[str, Any]) -> Iterator[Permission]:
-    """Yield the permissions that a role, binding, service account or function's Service grants."""
-    kind = manifest.get("kind")
-    holder = f"{kind} {_name(manifest)}"
-    if kind in _ROLES:
-        for rule in manifest.get("rules") or ():
-            yield from (Permission(holder, action) for action in _rule_permissions(rule))
-    elif kind in _BINDINGS:
-        role = manifest.get("roleRef") or {}
-        for subject in manifest.get("subjects") or ():
-            account = f"{subject.get('kind')} {_name({'metadata': subject})}"
-            yield Permission(account, f"has {role.get('kind')} {role.get('name')} by {holder}")
-    elif kind == "ServiceAccount":
-        arn = ((manifest.get("metadata") or {}).get("annotations") or {}).get(_IAM_ROLE)
-        if arn:
-            yield Permission(holder, f"takes on {arn}")
-    elif is_function(manifest):
-        template = manifest["spec"]["template"]
-        for container in template["spec"]["containers"]:
-            yield from (
-                Permission(holder, action, configured=True) for action in _secret_permissions(container)
-            )
-        for name in function_connections.names_from_labels(
-            (template.get("metadata") or {}).get("labels") or {}
-        ):
-            yield Permission(holder, f"reach {name}", configured=True)
-        for action in public_address.permissions((manifest.get("metadata") or {}).get("annotations") or {}):
-            yield Permission(holder, action, configured=True)
-
-
-def is_function(manifest: Mapping[str, Any]) -> bool:
-    """Return whether an object is a Knative Service, as opposed to a core Kubernetes Service."""
-    version = str(manifest.get("apiVersion"))
-    return manifest.get("kind") == "Service" and version.startswith("serving.knative")
-
-
-def _secret_permissions(container: Mapping[str, Any]) -> Iterator[str]:
-    """Describe each Secret key that a container's variables read."""
-    for variable in container.get("env") or ():
-        if reference := (variable.get("valueFrom") or {}).get("secretKeyRef"):
-            yield f"read Secret {reference['name']} (entry {reference['key']})"
-
-
-def _rule_permissions(rule: Mapping[str, Any]) -> Iterator[str]:
-    """Describe each verb on each resource separately, so that a plan shows what a wider rule adds."""
-    verbs = rule.get("verbs") or ()
-    names = rule.get("resourceNames") or ("",)
-    for verb, group, resource, name in product(
-        verbs, rule.get("apiGroups") or ("",), rule.get("resources") or (), names
-    ):
-        qualified = f"{resource}.{group}" if group else resource
-        yield f"{verb} {qualified}" + (f" named {name}" if name else "")
-    yield from (f"{verb} {url}" for verb, url in product(verbs, rule.get("nonResourceURLs") or ()))
-
-
-def _name(manifest: Mapping[str, Any]) -> str:
-    metadata = manifest.get("metadata") or {}
-    return "/".join(str(metadata[key]) for key in ("namespace", "name") if metadata.get(key))
-
-
-# A function's peak resource requests and their cost, from its manifests and Job limits.
 
 
 @dataclass(frozen=True)
@@ -215,7 +124,7 @@ class Step:
             "op": self.op,
             "type": self.type,
             "name": self.name,
-            "id": self.id or _name(self.after),
+            "id": self.id or object_name(self.after),
             **({"reason": self.reason} if self.reason else {}),
             **({"after": self.after} if not self.before else {}),
             "differences": [difference.as_json() for difference in self.differences],

@@ -11,15 +11,8 @@ from typing import Final
 from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
 from automation.events.configuration_summary import describe_secret
-from automation.functions.plan_model import (
-    CHANGED,
-    SECRET_PERMISSION,
-    CodeChange,
-    FileChange,
-    Permission,
-    Plan,
-    job_demand,
-)
+from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
+from automation.functions.plan_permissions import SECRET_PERMISSION, Permission
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
 from automation.functions.texts import abbreviate
 from components import naming

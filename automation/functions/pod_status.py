@@ -1,4 +1,8 @@
-"""Interprets the status of pods, Jobs and Triggers for a function. No other module does."""
+"""The status of a function's pod: why it is unschedulable, cannot start, or has exited.
+
+All diagnoses of why a function does not work come from here. For builds, `monitor.pod_status` does this in
+the build pod.
+"""
 
 import datetime
 import json
@@ -7,21 +11,12 @@ import signal
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from automation.events.model import (
-    MAX_POD_EVENTS,
-    POD_EVENT_CHARACTERS,
-)
 from components.manifests.function import CONTAINER
 from monitor.build_log import clean, tail
 from monitor.pod_status import PULL_FAILURES
 
 Json = Mapping[str, Any]
 
-
-# The status of a function's pod: why it is unschedulable, cannot start, or has exited.
-#
-# All diagnoses of why a function does not work come from here. For builds, `monitor.pod_status` does this in
-# the build pod.
 
 _REVISION_LABEL: Final = "serving.knative.dev/revision"
 _GRACEFUL_EXIT_CODES: Final = frozenset({0, 128 + signal.SIGTERM})
@@ -230,98 +225,3 @@ def _last_error_line(log: str) -> str:
         if message.strip():
             return message.strip()[:_MAX_MESSAGE_CHARACTERS].encode("utf-8", "replace").decode()
     return ""
-
-
-# Checks whether a Trigger delivers events. The Broker drops events that arrive before it does.
-
-CUT_OFF_AFTER: Final = datetime.timedelta(minutes=10)
-"""How long a Trigger may take to become ready. The RabbitMQ operators back off for minutes."""
-
-
-class DeliveryProblem(NamedTuple):
-    """Why a Trigger delivers nothing."""
-
-    why: str
-    is_cut_off: bool
-    """Whether it has failed for so long that waiting will not help."""
-
-
-def trigger_problem(
-    name: str, trigger: Mapping[str, Any] | None, now: datetime.datetime
-) -> DeliveryProblem | None:
-    """Return why a Trigger does not deliver events, or None if it does."""
-    if trigger is None:
-        return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False)
-    ready = condition(trigger, "Ready")
-    if ready.get("status") == "True":
-        return None
-    since = datetime.datetime.fromisoformat(
-        ready.get("lastTransitionTime") or trigger["metadata"]["creationTimestamp"]
-    )
-    reason = ready.get("message") or ready.get("status") or "no controller has reconciled it"
-    is_cut_off = since + CUT_OFF_AFTER < now
-    remedy = "; run kn-lambda env doctor to find the cause" if is_cut_off else ""
-    return DeliveryProblem(f"the Trigger {name} is not ready: {reason}{remedy}", is_cut_off)
-
-
-# Determines how a Kubernetes Job has ended.
-
-_FAILURE_TARGET: Final = "FailureTarget"
-_TERMINAL_CONDITIONS: Final = ("Complete", "Failed", _FAILURE_TARGET)
-"""`Failed` is set once all pods have terminated.
-
-Pods on an unreachable node never terminate, so `FailureTarget` counts too.
-"""
-_TERMINATION_TIMEOUT: Final = datetime.timedelta(minutes=2)
-"""Exceeds the time that a pod keeps running after it is asked to terminate."""
-
-
-def job_end(job: Json) -> Json | None:
-    """Return the condition that says how a Job ended or is ending, or None if it is running."""
-    conditions = job.get("status", {}).get("conditions") or ()
-    true_conditions = {item["type"]: item for item in conditions if item["status"] == "True"}
-    return next((true_conditions[name] for name in _TERMINAL_CONDITIONS if name in true_conditions), None)
-
-
-def has_unreachable_pod(job: Json) -> bool:
-    """Return whether a Job has failed while its pod is unreachable."""
-    return (job_end(job) or {}).get("type") == _FAILURE_TARGET
-
-
-def is_over(job: Json, now: datetime.datetime) -> bool:
-    """Return whether a Job has ended and none of its pods can still be running."""
-    end_condition = job_end(job)
-    if end_condition is None or end_condition["type"] != _FAILURE_TARGET:
-        return end_condition is not None
-    return datetime.datetime.fromisoformat(end_condition["lastTransitionTime"]) + _TERMINATION_TIMEOUT < now
-
-
-# The Kubernetes events of a build's pod as lines of text.
-
-
-def event_lines(events: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    """Return a pod's latest events, oldest first, such as `FailedScheduling: 0/3 nodes are available`.
-
-    `events` are objects of the core API. Secrets in their messages are masked as in logs.
-    """
-    latest = sorted(events, key=_last_seen)[-MAX_POD_EVENTS:]
-    return tuple(map(_format_event, latest))
-
-
-def _format_event(event: Mapping[str, Any]) -> str:
-    message = " ".join(clean(event.get("message") or "").split())
-    count = (event.get("series") or {}).get("count") or event.get("count") or 1
-    repeats = f" ({count} times)" if count > 1 else ""
-    return f"{event.get('reason') or 'Event'}: {message}"[: POD_EVENT_CHARACTERS - len(repeats)] + repeats
-
-
-def _last_seen(event: Mapping[str, Any]) -> tuple[str, int]:
-    """Return an event's sort key: the time it was last seen, then its resource version.
-
-    The scheduler and the kubelet fill in different fields. Most times are in whole seconds, so the resource
-    version breaks ties.
-    """
-    series = event.get("series") or {}
-    observed_at = series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
-    resource_version = event["metadata"].get("resourceVersion") or "0"
-    return str(observed_at or event["metadata"].get("creationTimestamp") or "")[:19], int(resource_version)

@@ -6,9 +6,10 @@
 from dataclasses import replace
 
 from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
+from automation.functions.authors import author_of
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.state import Deployment, FunctionState, ReplayTest
-from automation.functions.transition import Transition, author_of
+from automation.functions.transition import Transition
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.manifests.function import WEB

@@ -1,4 +1,9 @@
-"""Rollouts: a new revision is replay-tested, receives traffic in steps, or is rolled back."""
+"""Rollouts: a new revision is replay-tested, receives traffic in steps, or is rolled back.
+
+Knative sends no traffic to a revision that is not ready. This module decides the split with the previous
+revision, and the rollback. Revisions keep the names that Knative gives them, because Knative rejects a
+different template under an existing name. The names are recorded when the revisions first become ready.
+"""
 
 import datetime
 from collections.abc import Callable
@@ -6,90 +11,25 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import AT_ONCE, FailureLimit, RolloutPolicy
+from automation.events.configuration import AT_ONCE, RolloutPolicy
 from automation.events.model import (
     FunctionPromote,
     Reply,
 )
 from automation.functions import access, replay_tests, replies, revisions
+from automation.functions.authors import with_author
 from automation.functions.commands import ApplyStack
 from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import Decision
+from automation.functions.rollout_limits import limit_of, rollback_reason, watched_until
 from automation.functions.state import (
-    TOO_MANY_FAILED_CALLS,
     Deployment,
     FunctionState,
     ReplayTest,
     Rollout,
     Watch,
 )
-from automation.functions.transition import Transition, with_author
-
-# A new revision is rolled back if it keeps failing, is not ready in time, or has too many failed invocations.
-
-FAILURE_GRACE: Final = datetime.timedelta(seconds=30)
-"""How long Knative must report a revision as failed before it is rolled back.
-
-Its image may arrive late, and its pod may restart.
-"""
-
-NO_LIMIT: Final = 100
-"""A failure percentage that no revision can exceed, which disables the limit."""
-
-_MAX_MESSAGE_CHARACTERS: Final = 1000
-
-
-def limit_of(deployment: Deployment, policy: RolloutPolicy) -> FailureLimit | None:
-    """Return the function's failure limit, or else the environment's, or None."""
-    limit = deployment.configuration.failures or policy.failures
-    return limit if limit and limit.percent < NO_LIMIT else None
-
-
-def rollback_reason(rollout: Rollout, observation: RolloutObserved, now: datetime.datetime) -> str:
-    """Return why a deployment must be rolled back, or an empty string."""
-    policy = rollout.policy
-    if rate_failure := _failure_rate_reason(rollout, observation):
-        return rate_failure
-    if observation.ready:
-        return ""
-    # If two revisions fail in a row, the condition is older than the second revision.
-    if observation.failed_since is not None and (
-        observation.final or now - max(observation.failed_since, rollout.began_at) >= FAILURE_GRACE
-    ):
-        return (observation.message or "Knative reports that the revision failed")[:_MAX_MESSAGE_CHARACTERS]
-    is_late = now - rollout.began_at >= datetime.timedelta(seconds=policy.ready_within_seconds)
-    if rollout.step_at is None and is_late:
-        detail = f": {observation.message}" if observation.message else ""
-        return f"the revision was not ready within {policy.ready_within_seconds} s{detail}"[
-            :_MAX_MESSAGE_CHARACTERS
-        ]
-    return ""
-
-
-def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:
-    """Return a message if too many of a revision's invocations fail, or an empty string."""
-    limit = rollout.policy.failures
-    if limit is None or rollout.step_at is None or observation.calls < max(1, limit.min_calls):
-        return ""
-    if observation.failed_calls * 100 <= limit.percent * observation.calls:
-        return ""
-    return f"{observation.failed_calls} of {observation.calls} {TOO_MANY_FAILED_CALLS} {limit.percent} %"
-
-
-def watched_until(rollout: Rollout) -> datetime.datetime | None:
-    """Return when monitoring ends for a rollout that has all traffic, or None if it is complete."""
-    limit = rollout.policy.failures
-    # Without a stable revision there is nothing to roll back to.
-    if limit is None or not limit.watch_seconds or not rollout.stable_revision or rollout.step_at is None:
-        return None
-    return rollout.step_at + datetime.timedelta(seconds=limit.watch_seconds)
-
-
-# Traffic of the newest deployment: ready, shifted in steps, promoted or rolled back.
-#
-# Knative sends no traffic to a revision that is not ready. This module decides the split with the previous
-# revision, and the rollback. Revisions keep the names that Knative gives them, because Knative rejects a
-# different template under an existing name. The names are recorded when the revisions first become ready.
+from automation.functions.transition import Transition
 
 ALL_TRAFFIC: Final = 100
 

@@ -16,13 +16,8 @@ from typing import Final
 
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.job_limits import JobLimits
-from automation.events.model import (
-    Commit,
-    EventMeta,
-    FunctionId,
-    OutboxEvent,
-    Priority,
-)
+from automation.events.model import Commit, EventMeta, FunctionId, Priority
+from automation.events.outbox_events import OutboxEvent
 from automation.events.scan_policy import Exposure, Scan
 from automation.functions.drift import Drift
 from automation.functions.plan_model import PendingApproval

@@ -43,11 +43,12 @@ from automation.events.model import (
 )
 from automation.events.scan_policy import ALLOW_ALL
 from automation.functions import (
+    build_results,
     build_transitions,
     deployment_transitions,
+    duplicates,
     replies,
     rollouts,
-    transition,
 )
 from automation.functions.inputs import (
     BuildAdmitted,
@@ -88,7 +89,7 @@ def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -
     step = Transition(state, machine_input, now)
     if isinstance(machine_input, EventInput):
         if state.has_handled(step.meta):
-            return transition.handle_duplicate(state, step.meta)
+            return duplicates.handle_duplicate(state, step.meta)
         if step.outdated and not isinstance(
             machine_input.event, BuildComplete | BuildFailed | FunctionRestart
         ):
@@ -106,9 +107,9 @@ _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
     BuildStart: build_transitions.start_build,
     BuildAdmitted: build_transitions.start_queued_build,
     BuildCancel: build_transitions.cancel_build,
-    BuildComplete: build_transitions.complete_build,
-    BuildFailed: build_transitions.skip_late_result,
-    ImageScanned: build_transitions.record_scan,
+    BuildComplete: build_results.complete_build,
+    BuildFailed: build_results.skip_late_result,
+    ImageScanned: build_results.record_scan,
     FunctionDeploy: deployment_transitions.deploy,
     FunctionRestart: deployment_transitions.restart,
     FunctionRollback: deployment_transitions.restore_deleted,
@@ -126,9 +127,9 @@ TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
     **{(phase, stimulus): handler for stimulus, handler in _IN_ANY_PHASE.items() for phase in Phase},
     (Phase.READY, FunctionRollback): deployment_transitions.rollback,
     (Phase.UPDATING, FunctionRollback): deployment_transitions.rollback,
-    (Phase.BUILDING, BuildFailed): build_transitions.fail_build,
-    (Phase.UPDATING, BuildFailed): build_transitions.fail_build,
-    (Phase.DELETED, BuildComplete): build_transitions.skip_late_result,
+    (Phase.BUILDING, BuildFailed): build_results.fail_build,
+    (Phase.UPDATING, BuildFailed): build_results.fail_build,
+    (Phase.DELETED, BuildComplete): build_results.skip_late_result,
     (Phase.DELETED, TombstoneExpired): deployment_transitions.remove_tombstone,
     (Phase.ABSENT, TombstoneExpired): deployment_transitions.remove_tombstone,
 }

@@ -1,17 +1,14 @@
-"""One state transition of a function: its input, its author, and duplicate detection."""
+"""One transition: a function's state, an input and the time."""
 
 import datetime
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from automation.errors import PlatformError
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import (
     BuildComplete,
     BuildRequest,
-    BuildStart,
-    Commit,
     EventMeta,
     FunctionDeploy,
     FunctionEvent,
@@ -20,164 +17,17 @@ from automation.events.model import (
     Reply,
 )
 from automation.functions import access, spec_changes
+from automation.functions.authors import MAX_REASON_CHARACTERS, with_author
 from automation.functions.commands import ApplyStack, Command, RemoveContexts
+from automation.functions.duplicates import SUPERSEDED, record_handled
 from automation.functions.inputs import EventInput, Input, ReplayTestEnded, RolloutObserved
-from automation.functions.replies import DELETED, STARTED, Decision, reply_command
+from automation.functions.replies import Decision, reply_command
 from automation.functions.spec import Spec
 from automation.functions.state import (
     ABORTED_STATUSES,
-    Author,
-    EventDigests,
     FunctionState,
     HandledEvent,
-    Phase,
 )
-from components import naming
-
-# Tracks who requested a deployment and why. The rollout may happen later, after the image is built.
-
-MAX_REASON_CHARACTERS: Final = 256
-"""Maximum recorded length of a sender's reason."""
-
-
-def with_author(before: FunctionState, state: FunctionState, request: EventInput | None) -> FunctionState:
-    """Return the state with the author of the deployment or build that a request or replay test caused."""
-    authors: dict[int | str, Author] = {
-        author.revision or author.build_id: author for author in before.authors
-    }
-    build, deployment = state.build, state.deployment
-    previous_build_id = before.build.build_id if before.build else ""
-    if request and build and build.build_id != previous_build_id:
-        authors[build.build_id] = _author(request, authors.get(previous_build_id), build_id=build.build_id)
-    if deployment and (before.deployment is None or deployment.number != before.deployment.number):
-        requester = authors.pop(deployment.build_id, None)
-        if state.replay_test and state.replay_test.revision == deployment.number:
-            approver = _author(request).approver if request else ""
-            requester = state.replay_test.author and replace(
-                state.replay_test.author, approver=approver or state.replay_test.author.approver
-            )
-        elif request:
-            requester = requester if isinstance(request.event, BuildComplete) else _author(request)
-        if requester:
-            authors[deployment.number] = replace(requester, revision=deployment.number)
-    live_keys: set[int | str] = {earlier.number for earlier in state.previous}
-    live_keys |= {deployment.number} if deployment else set()
-    live_keys |= {build.build_id} if build else set()
-    retained = tuple(
-        author for key, author in authors.items() if key in live_keys and (author.name or author.commit)
-    )
-    return state if retained == state.authors else replace(state, authors=retained)
-
-
-def author_of(state: FunctionState, request: EventInput) -> Author | None:
-    """Return who requested the deployment that a request leads to."""
-    if not isinstance(request.event, BuildComplete):
-        return _author(request)
-    return next(
-        (author for author in state.authors if state.build and author.build_id == state.build.build_id), None
-    )
-
-
-def _author(request: EventInput, before: Author | None = None, build_id: str = "") -> Author:
-    """Return the author of a request. A build retry inherits the commit of the previous build."""
-    event = request.event
-    sender = event.meta.sender.name if event.meta.sender else ""
-    is_retry = isinstance(event, BuildStart) and event.retry
-    commit: Commit | None = event.commit if isinstance(event, FunctionDeploy) else None
-    return Author(
-        build_id=build_id,
-        name=request.requested_by or sender,
-        approver=sender if request.requested_by else "",
-        commit=before.commit if is_retry and before else commit,
-    )
-
-
-# Duplicate events: how long a function recognizes them, and how it replies.
-
-MAX_HANDLED: Final = 32
-"""Number of events that a function stores with their replies."""
-
-MAX_DIGESTS: Final = 1000
-"""Number of further events that a function recognizes by digest, without their replies.
-
-A batch has up to 100. The Broker redelivers an event for a minute, in which a tenant may send 600 at the
-default rate.
-"""
-
-DEDUPLICATION_WINDOW: Final = datetime.timedelta(hours=24)
-"""How long an event is recognized. After that, an event with its ID counts as new."""
-
-DUPLICATE_CACHE_SECONDS: Final = 60.0
-"""How long a detected duplicate is cached, so that further ones do not read the record.
-
-Senders retry a whole batch until its last event gets a reply, and each duplicate costs as much as an update.
-"""
-
-SUPERSEDED: Final = "superseded"
-_STARTS_BUILD: Final = frozenset({STARTED, "queued"})
-"""Statuses of replies that start a build."""
-_MAY_ABORT_BUILD: Final = _STARTS_BUILD | {"cancelled"}
-"""Statuses of replies that may end an earlier build."""
-
-
-def record_handled(
-    state: FunctionState, new: Iterable[HandledEvent], now: datetime.datetime
-) -> FunctionState:
-    """Return the state with these events handled, and without those older than 24 hours."""
-    handled = [event for event in (*state.handled, *new) if now - event.at < DEDUPLICATION_WINDOW]
-    by_hour = {entry.hour: entry for entry in state.known if now - entry.hour < DEDUPLICATION_WINDOW}
-    hours = {hour: entry.digests.split() for hour, entry in by_hour.items()}
-    for event in handled[:-MAX_HANDLED]:
-        hour = event.at.replace(minute=0, second=0, microsecond=0)
-        hours.setdefault(hour, []).append(EventDigests.digest(event.source, event.id))
-    excess = sum(map(len, hours.values())) - MAX_DIGESTS
-    remaining = []
-    for hour, digests in hours.items():
-        retained = digests[max(0, excess) :]
-        excess -= len(digests)
-        if retained:
-            remaining.append(
-                replace(by_hour.get(hour) or EventDigests(hour=hour, digests=""), digests=" ".join(retained))
-            )
-    return replace(state, handled=tuple(handled[-MAX_HANDLED:]), known=tuple(remaining))
-
-
-def handle_duplicate(state: FunctionState, meta: EventMeta) -> Decision:
-    """Reply to a duplicate event with the fields of the first reply, if they are still stored.
-
-    The recorded state is applied again, and the context of the build that the event ended is removed again.
-    That completes the work if the process crashed, or a deletion failed, after the state was recorded.
-    """
-    message = f"event {meta.id} was already processed; nothing was changed"
-    reply = Reply(status="skipped", message=message, decided=False, repeated=True)
-    if (handled := state.find_handled(meta)) is None:
-        return Decision(state, (reply_command(meta, reply),))
-    message = (
-        f"event {meta.id} was already processed at {handled.at.isoformat()} with status {handled.status}"
-    )
-    reply = replace(reply, message=message, fields=dict(handled.fields))
-    apply = ApplyStack(message=f"{meta.type} {meta.id}: duplicate")
-    return Decision(state, (apply, *_context_cleanup(state, handled), reply_command(meta, reply)))
-
-
-def _context_cleanup(state: FunctionState, handled: HandledEvent) -> tuple[RemoveContexts, ...]:
-    """Return the command that removes the context of the build that an event ended, unless it is used.
-
-    For an event that deleted the function, all contexts are removed.
-    """
-    if handled.status == DELETED and state.phase is Phase.DELETED:
-        return (RemoveContexts(),)
-    earlier = [event for event in state.handled[: state.handled.index(handled)] if event.status != SUPERSEDED]
-    if handled.status not in _MAY_ABORT_BUILD or not earlier or earlier[-1].status not in _STARTS_BUILD:
-        return ()
-    function, build = state.function, state.build
-    aborted_hash = str(earlier[-1].fields["content_hash"])
-    key = naming.context_key(function.third_party_id, function.parser_id, aborted_hash)
-    needed = build is not None and build.context_key == key and (build.is_live or build.is_inline)
-    return () if needed else (RemoveContexts(key=key),)
-
-
-# One transition: a function's state, an input and the time.
 
 _Event = TypeVar("_Event", bound=FunctionEvent)
 

@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from automation import untrusted_json
-from automation.functions import texts
+from automation.functions import texts, time_texts
 
 # Formats a line for the CLI, the console and runs.
 
@@ -112,7 +112,7 @@ def _describe_invocation(record: Mapping[str, Any]) -> str:
     name = _UUID.sub(r"\1", name)[:_NAME_CHARACTERS]
     subject = f"{texts.invocation_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
     ms: Any = invocation.get("duration_ms") if isinstance(invocation, dict) else None
-    duration = texts.format_duration(ms / 1000) if _is_duration(ms) else ""
+    duration = time_texts.format_duration(ms / 1000) if _is_duration(ms) else ""
     outcome = "succeeded"
     if request := request_of(record):
         subject, outcome = request, f"returned {record['http'].get('status')}"

@@ -8,7 +8,9 @@ from typing import Any, Final
 from automation import schemas
 from automation.events.encoding import to_structured_body
 from automation.events.http_binding import STRUCTURED
-from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, derive_event_id, encode
+from automation.events.json_text import encode
+from automation.events.model import FunctionId
+from automation.events.outbox_events import PREFIX, Kind, OutboxEvent, derive_event_id
 from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from kn_common.state_storage.system import REAL, System

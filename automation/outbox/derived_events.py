@@ -18,18 +18,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from automation.events.model import (
-    PREFIX,
-    BuildComplete,
-    BuildFailed,
-    BuildStart,
-    EventMeta,
-    FunctionEvent,
-    JsonText,
-    Kind,
-    OutboxEvent,
-    derive_event_id,
-)
+from automation.events.json_text import JsonText
+from automation.events.model import BuildComplete, BuildFailed, BuildStart, EventMeta, FunctionEvent
+from automation.events.outbox_events import PREFIX, Kind, OutboxEvent, derive_event_id
 from automation.events.scan_policy import VULNERABILITIES, Exposure
 from automation.events.types import LEGACY_TYPE_PREFIX
 from automation.functions.drift import Drift

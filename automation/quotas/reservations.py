@@ -15,7 +15,7 @@ from typing import Final
 
 from automation.errors import PlatformError, StackBusy
 from automation.events.model import FunctionId
-from automation.periodic_tasks import TaskCursor
+from automation.task_leases import TaskCursor
 from kn_common.state_storage.system import System
 
 TASK: Final = "quota-reservations"

@@ -22,18 +22,17 @@ from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
 from automation.periodic_tasks import Isolated, map_in_context
 from automation.runs.batches import Origin, parse_entries, parse_event_ids
-from automation.runs.invocation_history import is_durable
-from automation.runs.pods import ListPods, Pod
-from automation.runs.record import FAILED, Entry, milliseconds, run_id
-from automation.runs.store import (
-    FAILURE_WINDOW,
+from automation.runs.compat import (
     MAX_RECORDED_FAILURES,
     MAX_SIMILAR_FAILURES,
     PROCESS_ENDED,
-    RunStore,
     failure_signature,
     sample_failures,
 )
+from automation.runs.invocation_history import is_durable
+from automation.runs.pods import ListPods, Pod
+from automation.runs.record import FAILED, Entry, milliseconds, run_id
+from automation.runs.store import FAILURE_WINDOW, RunStore
 from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 

@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
 from automation.runs.batches import Origin, parse_entries
-from automation.runs.invocation_history import MAX_INVOCATIONS, InvocationRecord, parse_sample
+from automation.runs.invocation_records import MAX_INVOCATIONS, InvocationRecord, parse_sample
 from automation.runs.record import milliseconds
 from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System

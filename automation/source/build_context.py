@@ -32,7 +32,7 @@ from automation.source import (
     web_builds,
 )
 from automation.source.code import CHUNK_BYTES, Code
-from automation.source.language_versions import HANDLER, Toolchain
+from automation.source.dockerfile_parts import HANDLER, Toolchain
 from automation.source.languages import DOCKERFILE, GO, NODEJS, DetectedHandler
 from automation.source.limits import SourceLimits, invalid_source_error, problems
 

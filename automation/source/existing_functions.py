@@ -7,7 +7,7 @@ stays as it is served. The exception is a function that serves another object th
 from dataclasses import replace
 from typing import NamedTuple
 
-from automation.source import handler_files, languages, nodejs_project
+from automation.source import handler_files, languages, nodejs_build_scripts
 from automation.source.code import Code
 from automation.source.entry_points import AmbiguousEntryPoint, Application, Likelihood, UnknownLanguage
 from automation.source.languages import DOCKERFILE, GO, LANGUAGES, DetectedHandler
@@ -78,8 +78,8 @@ def _is_equivalent(code: Code, current: DetectedHandler, detected: DetectedHandl
     old, new = current.web, detected.web
     if old is None or new is None or (current.entry, old.name) != (detected.entry, new.name):
         return False
-    earlier_script = nodejs_project.build_script_name(code) if new.name == OWN_SERVER else ""
-    adds_build = new.runs_build and nodejs_project.server_build_script(code) != earlier_script
+    earlier_script = nodejs_build_scripts.build_script_name(code) if new.name == OWN_SERVER else ""
+    adds_build = new.runs_build and nodejs_build_scripts.server_build_script(code) != earlier_script
     return old.command == new.command and not adds_build
 
 

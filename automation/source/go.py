@@ -16,6 +16,7 @@ from typing import Final
 
 from automation.source import go_programs, language_versions
 from automation.source.code import Code
+from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.go_files import (
     PACKAGE_CLAUSE,
     PACKAGE_PATH,
@@ -33,13 +34,7 @@ from automation.source.handler_files import (
     read_text,
     resolve_reference,
 )
-from automation.source.language_versions import (
-    IMAGE,
-    Toolchain,
-    final_instructions,
-    require_match,
-    with_version,
-)
+from automation.source.language_versions import with_version
 from automation.source.languages import GO
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY

@@ -11,7 +11,13 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import go_programs, handler_files, language_versions, nodejs_project
+from automation.source import (
+    go_programs,
+    handler_files,
+    language_versions,
+    nodejs_build_scripts,
+    typescript,
+)
 from automation.source.code import Code, in_memory
 from automation.source.entry_points import MAIN, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
@@ -395,25 +401,25 @@ def _find_entry(code: Code, language: Language, function: str) -> str:
 def _is_compiled(code: Code, path: str, function: str) -> bool:
     """Return whether a script compiles this source to the main file, or the source has no handler."""
     return path.endswith(handler_files.TYPESCRIPT) and (
-        bool(nodejs_project.generated_entry(code)) or not handler_files.defines(code, path, function)
+        bool(nodejs_build_scripts.generated_entry(code)) or not handler_files.defines(code, path, function)
     )
 
 
 def _runnable_entry(code: Code, entry: str, handler: str) -> str:
     """Return the entry file, or the output of the project's build if no other file can run."""
-    generated = nodejs_project.generated_entry(code, handler)
+    generated = nodejs_build_scripts.generated_entry(code, handler)
     if not generated or not entry:
         return generated or entry
     is_handler = handler_files.may_export(code, entry)
     is_runnable = (
         is_handler
-        and not nodejs_project.is_build_tool(code, entry)
-        and nodejs_project.runs_without_compiling(code, entry)
+        and not nodejs_build_scripts.is_build_tool(code, entry)
+        and typescript.runs_without_compiling(code, entry)
     )
     has_default_handler = not handler and handler_files.defines(code, entry, handler_files.DEFAULT_HANDLER)
     return (
         entry
-        if is_runnable or (has_default_handler and nodejs_project.is_library(code, generated, entry))
+        if is_runnable or (has_default_handler and nodejs_build_scripts.is_library(code, generated, entry))
         else generated
     )
 

@@ -29,7 +29,7 @@ from automation.source.handler_files import (
     resolve_reference,
 )
 from automation.source.languages import NODEJS, PYTHON, Language, UnknownLanguage, detect
-from automation.source.nodejs_project import TYPE_IMPORT
+from automation.source.typescript import TYPE_IMPORT
 
 FOLDER_FILE: Final = ".funcfolder"
 """Names the function's folder in one line."""

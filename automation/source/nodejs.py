@@ -26,24 +26,24 @@ from typing import Final, NamedTuple
 
 from automation.source import monorepos
 from automation.source.code import Code
+from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.entry_points import Application
 from automation.source.handler_files import TYPESCRIPT, InvalidManifest, read_package_json
-from automation.source.language_versions import IMAGE, Toolchain, final_instructions, require_match
-from automation.source.nodejs_project import (
-    COMPILER,
-    DEPENDENCY_GROUPS,
-    TYPESCRIPT_COMPILER,
-    Packages,
+from automation.source.nodejs_build_scripts import (
     build_script_name,
     imports_build_output,
     lacks_compiler,
-    needs_decorator_metadata,
-    read_packages,
-    runs_without_compiling,
     server_build_script,
     uses_development_packages,
 )
+from automation.source.nodejs_project import DEPENDENCY_GROUPS, Packages, read_packages
 from automation.source.start_commands import find_start_command
+from automation.source.typescript import (
+    COMPILER,
+    TYPESCRIPT_COMPILER,
+    needs_decorator_metadata,
+    runs_without_compiling,
+)
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
 

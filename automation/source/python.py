@@ -19,8 +19,8 @@ from urllib.parse import urlsplit
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 
+from automation.source.dockerfile_parts import HANDLER, IMAGE, Toolchain, final_instructions, require_match
 from automation.source.handler_files import InvalidManifest, read_json, read_text, wrapper_handler_name
-from automation.source.language_versions import HANDLER, IMAGE, Toolchain, final_instructions, require_match
 from components.settings.builds import INDEX_URL
 
 # Finds the file that lists a Python project's dependencies, and whether other files affect them.

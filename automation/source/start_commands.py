@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from automation.source import nodejs_project
+from automation.source import nodejs_build_scripts
 from automation.source.code import Code
 from automation.source.handler_files import read_package_json
 from components.manifests.function import COMMAND_PREFIX
@@ -130,7 +130,9 @@ def _scripts(code: Code) -> dict[str, str]:
 
 def _build_scripts(code: Code) -> set[str]:
     """Return the names of the scripts that the image build runs, or replaces."""
-    return {nodejs_project.build_script_name(code), nodejs_project.server_build_script(code)} - {""}
+    return {nodejs_build_scripts.build_script_name(code), nodejs_build_scripts.server_build_script(code)} - {
+        ""
+    }
 
 
 def _split(command: str) -> list[Step]:

@@ -15,7 +15,12 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from automation.source import handler_analysis, nodejs_project, python_applications, python_servers
+from automation.source import (
+    handler_analysis,
+    nodejs_build_scripts,
+    python_applications,
+    python_servers,
+)
 from automation.source.code import Code
 from automation.source.entry_points import (
     MAIN,
@@ -245,7 +250,7 @@ class Detector:
         if not (script and is_server and is_alone and command.is_single_program) or script.needs_own_process:
             return server
         # The platform compiles TypeScript itself if no script does.
-        entry = path if nodejs_project.server_build_script(self._code) else script.path
+        entry = path if nodejs_build_scripts.server_build_script(self._code) else script.path
         return Application(
             language="nodejs",
             entry=entry,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from automation.adapters.observability import metrics_url
+from automation.adapters.pod_metrics import metrics_url
 from local.api_tokens import tokens_file
 from local.client import Client, selector
 from local.emulator.addresses import NAMESPACE

@@ -46,20 +46,22 @@ def list_dead_letters(args: Namespace, output: Output) -> None:
 
 def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
     """Print dead letters and their recent failed invocations. Return the IDs of those runs."""
-    from automation.dead_letters import views
+    from automation.dead_letters import display
 
-    runs_by_id = {run["id"]: run for run in service.latest_runs()} if any(map(views.run_of, letters)) else {}
-    runs = [runs_by_id.get(views.run_of(letter)) for letter in letters]
+    runs_by_id = (
+        {run["id"]: run for run in service.latest_runs()} if any(map(display.run_of, letters)) else {}
+    )
+    runs = [runs_by_id.get(display.run_of(letter)) for letter in letters]
     rows = [
         (
             letter["id"][:12],
-            views.function_of(letter),
-            views.title_of(letter),
+            display.function_of(letter),
+            display.title_of(letter),
             run and run["id"][:RUN_CHARACTERS],
             output.age(letter["kept_at"]),
             letter["replays"],
             letter["cause"],
-            status_message(run) if run else views.WORDS.get(letter["cause"], "").lower(),
+            status_message(run) if run else display.WORDS.get(letter["cause"], "").lower(),
         )
         for letter, run in zip(letters, runs, strict=True)
     ]
@@ -77,22 +79,22 @@ def _for_json_output(letter: Mapping[str, Any]) -> dict[str, Any]:
 
 def show(args: Namespace, output: Output) -> None:
     """Print a dead letter: its event, cause, data and failed invocation."""
-    from automation.dead_letters import views
+    from automation.dead_letters import display
 
     with connect_service(args) as service:
         letter = service.get(
             build_path("api", "dlq", "letters", _find_letter(service, args)["id"]), **_queue_parameter(args)
         )
-        run = views.run_of(letter)[:RUN_CHARACTERS]
+        run = display.run_of(letter)[:RUN_CHARACTERS]
         has_run = run and service.find(build_path("runs", run))
-    data, poison = views.data_of(letter), " --poison" if args.poison else ""
+    data, poison = display.data_of(letter), " --poison" if args.poison else ""
     details = {
-        "function": stages.format_name(views.function_of(letter)),
-        "event": ", ".join(dict.fromkeys((views.kind_of(letter), views.title_of(letter)))),
+        "function": stages.format_name(display.function_of(letter)),
+        "event": ", ".join(dict.fromkeys((display.kind_of(letter), display.title_of(letter)))),
         "dead-lettered": output.format_time(letter["kept_at"]),
         "replays": letter["replays"] or None,
-        "cause": f"{views.WORDS.get(letter['cause'], '').lower()} ({letter['cause']})",
-        "response": views.error_of(letter) or letter["error_data"],
+        "cause": f"{display.WORDS.get(letter['cause'], '').lower()} ({letter['cause']})",
+        "response": display.error_of(letter) or letter["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
         "run": run if has_run else None,
     }
@@ -150,11 +152,11 @@ def purge(args: Namespace, output: Output) -> None:
 
 def _announce_selection(service: Service, args: Namespace, output: Output) -> str:
     """Name the tenants and stages that a command changes. Return the full ID if it has a dead letter's."""
-    from automation.dead_letters import views
+    from automation.dead_letters import display
 
     if args.letter:
         letter = _find_letter(service, args)
-        function = views.function_of(letter) if "type" in letter else ""
+        function = display.function_of(letter) if "type" in letter else ""
         announce_targets(service, args, filter(None, [function]))
         return str(letter["id"])
     if tenant_id := _selected_tenant(service):

@@ -13,7 +13,7 @@ from typing import Any, Final
 from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
-from automation.dead_letters import views as letter_texts
+from automation.dead_letters import display as letter_texts
 from automation.functions import failure_groups, remedies, texts
 from components import stages
 from service.console import diff_lines, graphs, run_steps, times

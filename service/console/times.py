@@ -5,7 +5,7 @@ from typing import Final
 
 from markupsafe import Markup
 
-from automation.functions import texts
+from automation.functions import time_texts
 
 MINUTE: Final = 60
 HOUR: Final = 60 * MINUTE
@@ -19,7 +19,7 @@ def past_time_element(timestamp: str | None) -> str:
         return ""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        timestamp, format_timestamp(timestamp), texts.format_past_time(timestamp, now)
+        timestamp, format_timestamp(timestamp), time_texts.format_past_time(timestamp, now)
     )
 
 
@@ -37,7 +37,7 @@ def future_time_element(timestamp: str) -> str:
     """Return a `<time>` element for a time in the future."""
     now = datetime.datetime.now(datetime.UTC)
     return Markup('<time datetime="{0}" title="{1}">{2}</time>').format(
-        timestamp, format_timestamp(timestamp), texts.format_future_time(timestamp, now)
+        timestamp, format_timestamp(timestamp), time_texts.format_future_time(timestamp, now)
     )
 
 
@@ -55,7 +55,7 @@ def format_time_of_day(timestamp: str) -> str:
 
 def duration(milliseconds: float) -> str:
     """Format a duration in milliseconds."""
-    return texts.format_duration(milliseconds / 1000)
+    return time_texts.format_duration(milliseconds / 1000)
 
 
 def format_long_duration(seconds: float) -> str:
@@ -63,4 +63,4 @@ def format_long_duration(seconds: float) -> str:
     for unit, name in ((DAY, "days"), (HOUR, "hours"), (MINUTE, "min")):
         if seconds >= 2 * unit:
             return f"{seconds / unit:.0f} {name}"
-    return texts.format_duration(seconds)
+    return time_texts.format_duration(seconds)

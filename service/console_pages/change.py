@@ -15,7 +15,7 @@ from starlette.responses import Response
 
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import format_value
-from automation.events.model import to_json_text
+from automation.events.json_text import to_json_text
 from automation.events.types import TYPES
 from service import strict_json
 from service.cloudevents import STRUCTURED_HEADERS

@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import NAME, is_function_id
+from automation.events.function_ids import NAME, is_function_id
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import Query

@@ -17,9 +17,10 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters import views
-from automation.dead_letters.model import DeadLetterQueue
-from automation.dead_letters.views import CAUSES, MAX_COUNT
+from automation.dead_letters import display
+from automation.dead_letters.filters import MAX_COUNT
+from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.views import CAUSES
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.functions.texts import with_subject
 from automation.runs.record import CALL, FAILED
@@ -84,7 +85,7 @@ class FailureRow:
 def merge_rows(runs: Iterable[Json], letters: Iterable[Json]) -> list[FailureRow]:
     """Return the dead letters with their failed invocations, then the invocations without one."""
     failed = {entry["id"]: entry for entry in runs}
-    pairs = ((failed.get(views.run_of(entry)), entry) for entry in letters)
+    pairs = ((failed.get(display.run_of(entry)), entry) for entry in letters)
     rows = [
         FailureRow(run=with_subject(run, letter) if run else None, letter=letter) for run, letter in pairs
     ]
@@ -150,8 +151,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         queue = _selected_queue(request.query_params)
         dead_letter = await _request_dlq(console, request, "GET", f"/letters/{letter_id}", place=queue)
         run = (
-            await console.automation.runs.find(views.run_of(dead_letter))
-            if views.run_of(dead_letter)
+            await console.automation.runs.find(display.run_of(dead_letter))
+            if display.run_of(dead_letter)
             else None
         )
         # Only a failed invocation's page offers the actions for its dead letter.

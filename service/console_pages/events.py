@@ -13,9 +13,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import schemas
-from automation.calls.subscribers import parse_event_types
+from automation.calls.event_routes import parse_event_types
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import TENANT_ATTRIBUTE
+from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES

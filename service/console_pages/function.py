@@ -14,13 +14,13 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
+from automation.calls.event_routes import EventRoute
 from automation.calls.statistics import HOURS
-from automation.calls.subscribers import EventRoute
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
 from automation.function_secrets import secret_name_of
-from automation.functions import texts
+from automation.functions import time_texts
 from automation.functions.conditions import Reason
 from automation.functions.failure_groups import group_failures
 from automation.functions.status import status_of
@@ -185,7 +185,7 @@ async def hour_chart(
     figures = {
         "Attempts": format_count(_sum(history.calls)),
         "Failed attempts": format_count(errors),
-        **({"p95 latency": "about " + texts.format_duration(max(p95_values))} if p95_values else {}),
+        **({"p95 latency": "about " + time_texts.format_duration(max(p95_values))} if p95_values else {}),
         "Replicas": format_count(history.instances[-1]) if history.instances else "0",
     }
     chart = InvocationChart.of(history.calls, history.errors, _pins(description, _HOUR))

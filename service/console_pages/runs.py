@@ -13,8 +13,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.dead_letters import views
-from automation.durable.runs import awaited_callback
+from automation.dead_letters import display
+from automation.durable.run_steps import awaited_callback
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import group_failures, location_of, message_of
@@ -147,7 +147,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "message": message_of(run),
             "went_well": record.succeeded_first_try,
             "reads": reads_dead_letter or letter is not None or record.succeeded_first_try,
-            "data": views.data_of(letter) if letter else run["data"],
+            "data": display.data_of(letter) if letter else run["data"],
             "throw_away": letter and dead_letters.page_url(letter["place"], "purge", letter=letter["id"]),
             "where": location_of(run),
             "same": next(

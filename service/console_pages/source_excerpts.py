@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from automation.builds.revision_code import CodeArchive
+from automation.builds.uploads import CodeArchive
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import frame_of

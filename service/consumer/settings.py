@@ -10,9 +10,9 @@ from typing import Final
 
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.routes import Routes
-from automation.dead_letters.rabbitmq import Server
-from automation.events.field_readers import Syntax
+from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.size_limits import MAX_EVENT_BYTES
+from automation.events.string_formats import Syntax
 from components import naming
 from service.dead_letters.settings import IN_FLIGHT_BYTES, read_server
 from service.http_settings import ProgramSettings, read_http

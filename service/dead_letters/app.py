@@ -13,21 +13,19 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions, extract_rejected_event
+from automation.dead_letters.causes import REASONS, cause_of, reason_of_failure
+from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions
 from automation.dead_letters.manager import DeadLetterManager, ReplayReport
-from automation.dead_letters.model import (
-    REASONS,
+from automation.dead_letters.model import replay_count, to_stored_message
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
+from automation.dead_letters.rejections import extract_rejected_event
+from automation.dead_letters.stores import (
     DeadLetterQueueFull,
     DeadLetterStore,
     DeadLetterStoreUnavailable,
     QueueInUse,
     QueueSessions,
-    cause_of,
-    reason_of_failure,
-    replay_count,
-    to_stored_message,
 )
-from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
 from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.amqp_message import AmqpMessage

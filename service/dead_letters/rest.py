@@ -23,9 +23,9 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.dead_letters.filters import MAX_COUNT, Query, parse_query
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
-from automation.dead_letters.model import DeadLetterQueue, DeadLetterStore
-from automation.dead_letters.views import MAX_COUNT, Query, parse_query
+from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured

@@ -10,7 +10,8 @@ from typing import Final
 
 from automation.dead_letters.local_folder import FolderSettings
 from automation.dead_letters.manager import ReplayPolicy
-from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
+from automation.dead_letters.rabbitmq import RabbitmqSettings
+from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from service.http_settings import ProgramSettings, read_http
 from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables

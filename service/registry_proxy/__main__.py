@@ -11,7 +11,8 @@ from pathlib import Path
 
 import uvicorn
 
-from automation.adapters.registry_client import Repository, create_repository_client
+from automation.adapters.registry_client import Repository
+from automation.adapters.registry_credentials import create_repository_client
 from components.manifests import aws_regions
 from components.manifests.registry_proxy import HOST, PORT, ProxyRules
 from service.registry_proxy.access import BuildAccess

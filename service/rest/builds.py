@@ -10,13 +10,16 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.builds.archive import STATUSES, Entry
-from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Query
+from automation.builds.entries import STATUSES, Entry
 from automation.builds.logs import LogChunk
+from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Query
 from automation.errors import InvalidEvent
-from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, TENANT_ID, Syntax
+from automation.events.function_ids import NAME, TENANT_ID
+from automation.events.string_formats import ATTRIBUTE, BUILD_ID, Syntax
 from automation.events.types import TYPE_PREFIX
-from automation.provenance import PAYLOAD_TYPE, ProvenanceQueries, digest_hex
+from automation.provenance.chain import digest_hex
+from automation.provenance.signatures import PAYLOAD_TYPE
+from automation.provenance.store import ProvenanceQueries
 from components import stages
 from service.cloudevents import Received, parse_received, reply_body
 from service.dependencies import ServiceDependencies

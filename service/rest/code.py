@@ -10,7 +10,7 @@ from typing import IO, Final
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.builds.revision_code import MAX_CONCURRENT_TRANSFERS, CodeArchive
+from automation.builds.uploads import MAX_CONCURRENT_TRANSFERS, CodeArchive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import format_value
 from automation.ports import ObjectLocation

@@ -18,7 +18,7 @@ from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.outbox.cloudevents import probe_event
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 from automation.requesters import PLATFORM, acting_as
 from components import stages
 from service import VERSION

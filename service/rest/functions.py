@@ -15,9 +15,10 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.audit_log import AuditEntry
-from automation.background.drift_checker import Restoration
-from automation.events.field_readers import OBJECT_NAME, TENANT_ID, Syntax
+from automation.background.restoration import Restoration
+from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
+from automation.events.string_formats import OBJECT_NAME, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
 from automation.live_status import LiveStatus

@@ -20,9 +20,10 @@ from starlette.types import Message, Receive, Scope, Send
 
 from automation.builds.logs import Log
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
-from automation.events.field_readers import Syntax, format_value
+from automation.events.field_readers import format_value
 from automation.events.http_binding import media_type
 from automation.events.model import FunctionId
+from automation.events.string_formats import Syntax
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import LogBatch, Query
 from service.data_access import DataAccess

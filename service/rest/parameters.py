@@ -7,8 +7,10 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, TENANT_ID, Syntax, format_value
+from automation.events.field_readers import format_value
+from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
+from automation.events.string_formats import Syntax
 from automation.events.trace_context import correlation_id
 from service.errors import NotFound
 from service.responses import JSONResponse

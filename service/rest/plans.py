@@ -12,8 +12,10 @@ from starlette.responses import Response
 from automation import large_payloads
 from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
-from automation.events.field_readers import PLAN_ID, TENANT_ID, Fields, Syntax, format_value
+from automation.events.field_readers import Fields, format_value
+from automation.events.function_ids import TENANT_ID
 from automation.events.model import Event, FunctionId, Reply, Sender
+from automation.events.string_formats import PLAN_ID, Syntax
 from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutcome
 from automation.functions.plan_model import PendingApproval
 from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query

@@ -15,13 +15,14 @@ from starlette.responses import Response
 
 from automation import large_payloads, untrusted_json
 from automation.app import Automation
-from automation.calls.messages import MIN_ERROR_STATUS, as_entry, response_json
-from automation.dead_letters import views
+from automation.calls.responses import MIN_ERROR_STATUS, as_entry, response_json
+from automation.dead_letters import display
 from automation.durable.compatibility import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
 from automation.durable.operations import RequestRejected
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import NAME, TENANT_ID, Syntax
+from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import Invocation
+from automation.events.string_formats import Syntax
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
 from automation.periodic_tasks import RUNS
@@ -87,7 +88,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         details = await run_details(automation, run)
         dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
         details["dead_letter"] = dead_letter and dead_letter["id"]
-        return JSONResponse({**details, "data": views.data_of(dead_letter)} if dead_letter else details)
+        return JSONResponse({**details, "data": display.data_of(dead_letter)} if dead_letter else details)
 
     async def retry(request: Request) -> Response:
         run = await get_requested_run(automation, request)

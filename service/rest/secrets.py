@@ -11,9 +11,11 @@ from starlette.responses import Response
 
 from automation import secret_values
 from automation.errors import ApprovalPending, InvalidEvent
-from automation.events.field_readers import PLAN_ID, TENANT_ID, format_value
+from automation.events.field_readers import format_value
+from automation.events.function_ids import TENANT_ID
 from automation.events.function_spec.env import VARIABLE_NAME
 from automation.events.model import FunctionId
+from automation.events.string_formats import PLAN_ID
 from automation.function_secrets import FunctionSecrets, secret_name_of, shared_owner
 from automation.secret_changes import Restart, SecretChange, Status
 from automation.secret_rotation import SecretRotation

@@ -4,7 +4,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import TENANT_ID, format_value
+from automation.events.field_readers import format_value
+from automation.events.function_ids import TENANT_ID
 from automation.stages.manager import StageManager
 from components import stages
 from service.errors import NotFound

@@ -6,7 +6,9 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.events.field_readers import NAME, Syntax, parse_time
+from automation.events.field_readers import parse_time
+from automation.events.function_ids import NAME
+from automation.events.string_formats import Syntax
 from automation.tenant_usage import read_usage
 from components import stages
 from components.settings.tenant_quotas import Quota

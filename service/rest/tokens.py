@@ -9,7 +9,8 @@ from starlette.responses import Response
 
 from automation.audit_log import AuditEntry, AuditLog
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, SCOPE, format_value
+from automation.events.field_readers import format_value
+from automation.events.function_ids import NAME, SCOPE
 from automation.stored_tokens import StoredToken, StoredTokens, find_descendants
 from components import stages
 from components.settings.token_rules import NAME_ALLOWED, RIGHTS, digest_of, is_name

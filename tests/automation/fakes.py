@@ -7,7 +7,7 @@ import json
 import threading
 from collections import Counter
 
-from automation.calls.messages import FunctionResponse
+from automation.calls.responses import FunctionResponse
 from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from tests.automation import factories

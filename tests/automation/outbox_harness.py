@@ -7,10 +7,11 @@ import jsonschema
 
 from automation import schemas
 from automation.errors import DependencyUnavailable
-from automation.events.model import Kind
+from automation.events.outbox_events import Kind
 from automation.events.types import TYPES
 from automation.outbox.derived_events import OutboxConfig
-from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import Outbox
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, Sinks
 from tests.automation.conftest import World
 from tests.automation.fakes import Fake
 

@@ -4,8 +4,8 @@ import pytest
 
 from automation.audit_log import AuditEntry
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.field_readers import tenant_of
-from automation.events.model import Kind
+from automation.events.function_ids import tenant_of
+from automation.events.outbox_events import Kind
 from tests.automation.outbox_harness import EmittingWorld, validated_data
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from automation.events.configuration import Configuration
-from automation.events.model import Kind
+from automation.events.outbox_events import Kind
 from automation.function_stacks.objects import UPDATE_ID
 from automation.functions import serialization
 from automation.functions.inputs import RolloutObserved

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
-from automation.functions.transition import DUPLICATE_CACHE_SECONDS
+from automation.functions.duplicates import DUPLICATE_CACHE_SECONDS
 from tests.automation.factories import at, delete, dry, start, with_meta
 from tests.automation.tables import cases, expect_error
 

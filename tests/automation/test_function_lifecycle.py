@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from automation.durable.journal import OpenRun
+from automation.durable.open_runs import OpenRun
 from automation.errors import DependencyUnavailable, DeployFailed, ReplicaOutdated, SourceNotFound, StackBusy
 from automation.events.configuration import Configuration, Durable
 from automation.events.job_limits import JobLimits

@@ -5,13 +5,14 @@ import json
 
 import pytest
 
-from automation import provenance
-from automation.builds import archive
-from automation.builds.history import BuildQueries
-from automation.builds.history import Query as BuildQuery
-from automation.durable.journal import OpenRuns
+from automation.builds import archive, entries
+from automation.builds.queries import BuildQueries
+from automation.builds.queries import Query as BuildQuery
+from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId
 from automation.listings import MAX_SCANNED
+from automation.provenance import chain as provenance_chain
+from automation.provenance import store as provenance_store
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from automation.runs.store import Query, Runs, RunStore
@@ -31,7 +32,7 @@ def failure(function, second):
 
 def build(function, second, build_id="b1"):
     return dataclasses.replace(
-        archive.entry_of(function, factories.broken().build),
+        entries.entry_of(function, factories.broken().build),
         build_id=build_id,
         job_name=f"{function.third_party_id}-{second}",
         requested_at=at(second).isoformat(),
@@ -94,7 +95,7 @@ def test_cut_list_of_runs_has_a_next_page(objects, store):
 
 async def test_other_tenants_builds_do_not_hide_builds(objects, builds):
     builds.put(build(QUIET, 1))
-    add_keys(objects, (key for n in range(archive.INDEX.limit) for key in build(BUSY, 10 + n).index_keys))
+    add_keys(objects, (key for n in range(entries.INDEX.limit) for key in build(BUSY, 10 + n).index_keys))
     queries = BuildQueries(builds, None, None)
     own = await queries.list(BuildQuery(third_party_id="acme"))
     unscoped = await queries.list(BuildQuery(parser_id="another"))
@@ -126,11 +127,13 @@ def test_dropped_records_of_a_longer_tenant_name_are_not_read(objects):
 
 
 async def test_other_tenants_revisions_do_not_hide_provenance(objects):
-    for function, count in ((BUSY, provenance.MAX_SEARCH_RESULTS), (QUIET, 1)):
+    for function, count in ((BUSY, provenance_store.MAX_SEARCH_RESULTS), (QUIET, 1)):
         for number in range(count):
             chain = json.dumps({"function": str(function), "update": {"at": ""}}).encode()
-            objects.put(f"{provenance.event_prefix('e1')}{function}/{number}.json", chain, "application/json")
-    queries = provenance.ProvenanceQueries(objects, None)
+            objects.put(
+                f"{provenance_chain.event_prefix('e1')}{function}/{number}.json", chain, "application/json"
+            )
+    queries = provenance_store.ProvenanceQueries(objects, None)
     chains = await queries.by_event("e1", "acme")
     queries.close()
     assert [chain["function"] for chain in chains] == ["acme/orders"]

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from automation.app import Automation
-from automation.builds.history import Query
+from automation.builds.queries import Query
 from automation.errors import DependencyUnavailable
 from automation.resources import Resources
 from tests.waiting import eventually_async

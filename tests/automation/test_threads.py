@@ -15,8 +15,9 @@ import pytest
 from automation import large_payloads
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.serialization import UnreadableRecord
-from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
+from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks
 from automation.requesters import ANONYMOUS, OPERATOR, PLATFORM, acting_as, requester
+from automation.task_leases import TaskLease
 from automation.threads import BoundedExecutor, FairSemaphore
 from kn_common.state_storage.locks import process_identity
 from kn_common.state_storage.system import REAL

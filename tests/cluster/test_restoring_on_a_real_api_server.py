@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from automation.app import Automation
-from automation.background.drift_checker import Action
+from automation.background.restoration import Action
 from automation.events.model import BuildComplete, BuildStart, EventMeta, FunctionId, ServiceDelete
 from automation.settings import AutomationSettings
 from components import naming

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from automation.functions.pod_status import has_unreachable_pod, job_end
+from automation.functions.job_status import has_unreachable_pod, job_end
 from components.manifests import job_run
 from components.manifests.function import FunctionArgs
 from tests.cluster.server import Server

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pulumi
 import pytest
 
-from automation.adapters.automation_api import AutomationApiEngine, cli
+from automation.adapters.automation_api import AutomationApiEngine, version_checks
 from components.engines import AUTOMATION_API
 from engine import EngineError, StackMoved, StackRef
 from engine.errors import UpdateCanceled
@@ -45,7 +45,7 @@ def test_destroy_rechecks_version_under_lock(engine, stack, world, monkeypatch):
     """The first check, which avoids starting the CLI, passes. The check under the lock fails."""
     old = engine.up(stack, programs.two).version
     engine.up(stack, programs.two_changed)
-    monkeypatch.setattr(cli, "check_version", lambda *_: None)
+    monkeypatch.setattr(version_checks, "check_version", lambda *_: None)
 
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=old)

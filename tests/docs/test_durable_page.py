@@ -2,7 +2,7 @@
 
 import re
 
-from automation.durable import journal, operations
+from automation.durable import open_runs, operations
 from automation.events.configuration import Durable
 from kn_lambda.project_files import collect_contents
 from tests.docs.pages import read_page
@@ -19,7 +19,7 @@ def test_documented_limits_match_code():
         f"{operations.MAX_OPERATIONS:,} operations, {operations.MAX_RUN_BYTES // mebibyte} MB of stored data",
         f"a result of {operations.MAX_RESULT_BYTES // mebibyte} MB",
         f"a result of {operations.MAX_PAYLOAD_BYTES // mebibyte} MB",
-        f"{journal.MAX_OPEN_RUNS:,} unfinished runs",
+        f"{open_runs.MAX_OPEN_RUNS:,} unfinished runs",
         f"{Durable.retention_days} days, or for `retentionDays`",
     ):
         assert limit in limits_text

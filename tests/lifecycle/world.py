@@ -13,7 +13,7 @@ from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.description import describe
-from automation.functions.rollouts import FAILURE_GRACE
+from automation.functions.rollout_limits import FAILURE_GRACE
 from automation.reconciler import RECONCILER_SECONDS
 from automation.rollout_watcher import InvocationCounts, RolloutWatcher
 from components.manifests.function import ROLLOUT

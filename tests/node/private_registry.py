@@ -14,7 +14,8 @@ from pathlib import Path
 import bcrypt
 import urllib3
 
-from automation.adapters.registry_client import ImageName, Repository, create_repository_client
+from automation.adapters.registry_client import ImageName, Repository
+from automation.adapters.registry_credentials import create_repository_client
 from components import naming
 from kn_common.ports import reserve_port
 from tests.infrastructure.layout import Layout

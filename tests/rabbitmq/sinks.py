@@ -12,7 +12,7 @@ from queue import Queue
 
 import httpx
 
-from automation.dead_letters import rabbitmq
+from automation.dead_letters import rabbitmq_connections
 
 ROOT = Path(__file__).parents[2]
 BODY = b"<not-json>\xff"
@@ -40,7 +40,7 @@ def spawn(module, environment):
 class Forked:
     """Starts a program by forking a preloaded process, which is twenty times faster."""
 
-    def __init__(self, module, environment, heartbeat_seconds=rabbitmq.HEARTBEAT_SECONDS):
+    def __init__(self, module, environment, heartbeat_seconds=rabbitmq_connections.HEARTBEAT_SECONDS):
         forking = multiprocessing.get_context("forkserver")
         forking.set_forkserver_preload(
             [
@@ -72,7 +72,7 @@ def _run(module, environment, output, heartbeat_seconds):
         os.dup2(output.fileno(), number)
     os.environ.clear()
     os.environ.update(environment)
-    rabbitmq.HEARTBEAT_SECONDS = heartbeat_seconds
+    rabbitmq_connections.HEARTBEAT_SECONDS = heartbeat_seconds
     runpy.run_module(module, run_name="__main__")
 
 

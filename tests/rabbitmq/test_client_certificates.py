@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from automation.dead_letters import rabbitmq
+from automation.dead_letters import rabbitmq_connections
 from tests import certificate_authority
 from tests.rabbitmq.conftest import serving
 
@@ -20,7 +20,7 @@ def login(rabbit, folder, certificates=None):
     """Return how to log in, with the client's certificate of a folder."""
     (folder / "guest").write_text("guest")
     files = {"certificate_file": "client.crt", "key_file": "client.key"}
-    return rabbitmq.Server(
+    return rabbitmq_connections.Server(
         url=f"amqps://{rabbit.host}:{rabbit.tls_port}",
         username_file=folder / "guest",
         password_file=folder / "guest",
@@ -31,8 +31,8 @@ def login(rabbit, folder, certificates=None):
 
 async def try_connect(server):
     """Open a channel, because with TLS 1.3 the rejection comes after the handshake."""
-    async with await rabbitmq.connect(server) as connection:
-        await rabbitmq.open_channel(connection)
+    async with await rabbitmq_connections.connect(server) as connection:
+        await rabbitmq_connections.open_channel(connection)
 
 
 def test_accepts_certificate_from_ca(strict, tmp_path):
@@ -40,12 +40,12 @@ def test_accepts_certificate_from_ca(strict, tmp_path):
 
 
 def test_rejects_client_without_certificate(strict, tmp_path):
-    with pytest.raises(rabbitmq.AMQP_ERRORS):
+    with pytest.raises(rabbitmq_connections.AMQP_ERRORS):
         asyncio.run(try_connect(login(strict, tmp_path)))
 
 
 def test_rejects_certificate_from_other_ca(strict, tmp_path):
     certificate_authority.issue(tmp_path)
 
-    with pytest.raises(rabbitmq.AMQP_ERRORS):
+    with pytest.raises(rabbitmq_connections.AMQP_ERRORS):
         asyncio.run(try_connect(login(strict, tmp_path, tmp_path)))

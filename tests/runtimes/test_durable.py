@@ -16,7 +16,8 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import pytest
 
 from automation.calls import messages
-from automation.events.model import EventMeta, FunctionId, Invocation, to_json_text
+from automation.events.json_text import to_json_text
+from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.parser import parse
 from local.emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from automation.calls.invoker import ProcessExits
+from automation.calls.process_exits import ProcessExits
 from automation.event_queues import Stats
 from automation.events.model import Reply
 from kn_lambda.main import main

@@ -3,7 +3,7 @@
 import contextlib
 import json
 
-from automation.calls.messages import FunctionResponse
+from automation.calls.responses import FunctionResponse
 from automation.durable.operations import RequestRejected
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId

@@ -9,7 +9,7 @@ from automation.adapters.http.event_sinks import FailFastSink
 from automation.audit_log import AuditLog
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
-from automation.outbox.outbox import CircuitBreaker, GuardedSink
+from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from components.event_paths import ACCEPTED_HEADER
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.automation.tables import cases

@@ -9,7 +9,7 @@ import pytest
 
 from automation.dead_letters.local_folder import FolderDeadLetterStore
 from automation.dead_letters.manager import ReplayReport
-from automation.dead_letters.model import DeadLetterQueueFull, QueueInUse
+from automation.dead_letters.stores import DeadLetterQueueFull, QueueInUse
 from automation.errors import DependencyUnavailable
 from service.dead_letters import app
 from service.dead_letters.app import REPLAY_OUTCOMES, Metrics

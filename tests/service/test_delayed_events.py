@@ -10,7 +10,7 @@ from automation.calls.delayed_events import MAX_IMMEDIATE_EVENTS
 from automation.calls.subscribers import Subscription
 from automation.errors import BacklogFull, DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 from components.settings.tenants import TenantSettings
 from service.app import create_app
 from tests.service.clients import Client, settings_of_app

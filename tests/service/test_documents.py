@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from automation.builds import history as builds
-from automation.builds.archive import STATUSES
+from automation.builds.entries import STATUSES
 from automation.events.types import TYPES
 from automation.function_stacks import function_list
 from automation.functions.state import Phase

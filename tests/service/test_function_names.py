@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.adapters.observability import pod_name_pattern
+from automation.adapters.loki import pod_name_pattern
 from automation.calls.event_sources import default_source, may_name_function
 from automation.errors import InvalidEvent, ReplicaOutdated
 from automation.events.configuration import Configuration, Durable

@@ -11,8 +11,9 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs import history_buffer
+from automation.runs.compat import MAX_SIMILAR_FAILURES, PROCESS_ENDED
 from automation.runs.record import FAILURE_RESPONSE, milliseconds
-from automation.runs.store import MAX_SIMILAR_FAILURES, PROCESS_ENDED, Query
+from automation.runs.store import Query
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels

@@ -8,13 +8,13 @@ import time
 
 import pytest
 
-from automation.calls.messages import FunctionResponse
+from automation.calls.responses import FunctionResponse
 from automation.calls.routing_decisions import MEDIA_TYPE, RoutingDecision
 from automation.calls.subscribers import Subscription
 from automation.consumer.subscriptions import Subscriptions, parse_routable
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.events.model import FunctionId
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from kn_common.state_storage.system import REAL

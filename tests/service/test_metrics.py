@@ -10,8 +10,9 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from automation.durable.runs import DurableMetrics
 from automation.errors import Saturated
+from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
+from automation.events.parser import ACCEPTED_TYPES
 from automation.outbox.outbox import OutboxStats
 from kn_common.state_storage.system import REAL
 from service import VERSION, collectors

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from automation.assembly import create_stack_cleanup
-from automation.calls.messages import FunctionResponse
-from automation.dead_letters.model import cause_of
+from automation.calls.responses import FunctionResponse
+from automation.dead_letters.causes import cause_of
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from components.event_paths import EVENT_PATHS

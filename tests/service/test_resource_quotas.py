@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from automation.calls.job_runs import JobRunWatcher
+from automation.calls.job_results import JobRunWatcher
 from automation.errors import QuotaExceeded
 from automation.events.model import FunctionId
 from automation.metering.lifetimes import PodLifetimes

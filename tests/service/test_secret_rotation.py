@@ -9,11 +9,13 @@ import pytest
 from automation import secret_values
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, SecretVariable
-from automation.events.model import FunctionId, Kind
+from automation.events.model import FunctionId
+from automation.events.outbox_events import Kind
 from automation.functions import rollouts
 from automation.functions.inputs import RolloutObserved
 from automation.outbox.derived_events import OutboxConfig
-from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import Outbox
+from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, GuardedSink, Sinks
 from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.outbox_harness import RecordingSink, validated_data

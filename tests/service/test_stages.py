@@ -10,8 +10,9 @@ import pytest
 from automation import event_processor
 from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import DependencyUnavailable, DeployFailed
-from automation.events.field_readers import OBJECT_KEY, SCOPE, TENANT_ID
+from automation.events.function_ids import SCOPE, TENANT_ID
 from automation.events.model import FunctionId
+from automation.events.string_formats import OBJECT_KEY
 from automation.functions.program import function_args
 from automation.functions.status import deployment_outcome
 from automation.stages.manager import RETENTION

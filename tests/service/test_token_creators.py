@@ -8,7 +8,7 @@ import pytest
 from automation import stored_tokens
 from automation.audit_log import AuditLog
 from automation.events.model import FunctionId
-from automation.outbox.outbox import CircuitBreaker, GuardedSink
+from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from automation.secret_changes import SecretChange, Status
 from components.settings import token_rules
 from service import routing

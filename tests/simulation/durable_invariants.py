@@ -5,7 +5,8 @@ from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass
 
-from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, REPLICAS
+from automation.durable.heartbeats import HEARTBEAT_TIMEOUT_SECONDS
+from automation.durable.journal import JOURNALS, REPLICAS
 from automation.durable.journal_entries import BEGUN, CALLED, Entry
 from automation.durable.operations import MAX_FAILURES, RequestRejected
 from automation.durable.run_state import Execution

@@ -9,17 +9,18 @@ from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import Kind
+from automation.events.outbox_events import Kind
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.functions.state import FunctionState
 from automation.outbox.derived_events import OutboxConfig
-from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import Outbox
+from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, GuardedSink, Sinks
 from automation.reconciler import RECONCILER_SECONDS
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
-from automation.runs.invocation_history import InvocationRecord
+from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
 from components.manifests.replay_test import CALLER, NEW, OLD
 from components.settings.approval_rules import GateSettings

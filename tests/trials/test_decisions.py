@@ -12,7 +12,7 @@ from automation.events.model import FunctionPromote, Sender
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.status import status_of
-from automation.runs.invocation_history import InvocationRecord
+from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World

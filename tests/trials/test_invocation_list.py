@@ -11,8 +11,9 @@ import pytest
 from automation.events.configuration import Configuration
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
-from automation.runs import invocation_history
-from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, RunFilter
+from automation.runs import invocation_records
+from automation.runs.invocation_history import RunFilter
+from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from automation.runs.store import Query
 from components.manifests.invocation_history import HistorySettings
@@ -88,7 +89,7 @@ async def test_erases_data_when_recording_settings_change(world, keeping, count)
     changed = world.function_deploy(has_source=False, configuration=Configuration(calls=keeping))
     await world.send(changed if keeping else world.delete())
     (key,) = world.objects.keys("runs/calls/")
-    stored = invocation_history.loads(world.objects.get(key))
+    stored = invocation_records.loads(world.objects.get(key))
     assert (len(stored), [invocation for invocation in stored if invocation.sample]) == (count, [])
 
 
@@ -98,12 +99,12 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
         make_invocation(world, -number, **({"sample": None} if number % 2 else {}))
         for number in range(1, 2400)
     ]
-    retained = invocation_history.merge_invocations(
+    retained = invocation_records.merge_invocations(
         [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
     )
     assert (len(retained), sum(bool(invocation.sample) for invocation in retained), retained[-1]) == (
-        2 * invocation_history.MAX_INVOCATIONS,
-        invocation_history.MAX_INVOCATIONS,
+        2 * invocation_records.MAX_INVOCATIONS,
+        invocation_records.MAX_INVOCATIONS,
         unusual,
     )
 
@@ -114,17 +115,17 @@ def test_busy_revision_does_not_displace_all_earlier_invocations(count, body_byt
     earlier = [make_invocation(world, -5000 - number, revision=1) for number in range(5)]
     later = [make_invocation(world, -number, revision=2, sample=sample) for number in range(count)]
 
-    merged = invocation_history.merge_invocations([*earlier, *later], HistorySettings(), world.clock())
-    stored = invocation_history.loads(invocation_history.dumps(merged))
+    merged = invocation_records.merge_invocations([*earlier, *later], HistorySettings(), world.clock())
+    stored = invocation_records.loads(invocation_records.dumps(merged))
 
     assert [item for item in stored if item.revision == 1] == [item.without_sample() for item in earlier]
-    assert invocation_history.merge_invocations(stored, HistorySettings(), world.clock()) == stored
+    assert invocation_records.merge_invocations(stored, HistorySettings(), world.clock()) == stored
 
 
 def test_stored_history_is_bounded_before_compression(world):
     sample = {"headers": {}, "body": "x" * 1_000_000, "mask": []}
-    stored = invocation_history.dumps([make_invocation(world, number, sample=sample) for number in range(12)])
-    assert 0 < len(invocation_history.loads(stored)) <= 8
+    stored = invocation_records.dumps([make_invocation(world, number, sample=sample) for number in range(12)])
+    assert 0 < len(invocation_records.loads(stored)) <= 8
 
 
 GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}

@@ -14,7 +14,7 @@ from typing import Any
 
 from automation.events.model import FunctionId
 from automation.replay_test_watcher import replay_request
-from automation.runs.invocation_history import InvocationRecord, merge_invocations, parse_sample
+from automation.runs.invocation_records import InvocationRecord, merge_invocations, parse_sample
 from components.manifests.invocation_history import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess

@@ -17,14 +17,11 @@ from typing import Any, Final
 from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
 
-from automation.adapters.automation_api import cli
-from automation.adapters.automation_api.cli import (
-    EventCollector,
-    Home,
-    RunningOperations,
-    StoppableCommand,
-    inherited_environment,
-)
+from automation.adapters.automation_api import cli, cli_errors, version_checks
+from automation.adapters.automation_api.cli import StoppableCommand, inherited_environment
+from automation.adapters.automation_api.cli_folders import Home
+from automation.adapters.automation_api.engine_events import EventCollector
+from automation.adapters.automation_api.running_operations import RunningOperations
 from automation.adapters.automation_api.worker import WorkerDied, WorkerRequest, Workers
 from engine import (
     Backend,
@@ -257,7 +254,7 @@ class AutomationApiEngine:
             file.flush()
             arguments = "stack", "import", "--file", file.name, *(["--force"] if force else [])
             result = self._run_stack_command(stack, *arguments, operation_name="import", salt=salt)
-        return cli.parse_warnings(result.stderr)
+        return cli_errors.parse_warnings(result.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
         return self._reader.history(stack, page_size=page_size, page=page)
@@ -326,7 +323,7 @@ class AutomationApiEngine:
 
     def _run_operation(self, call: OperationRequest, url: str, stop: Cancellation) -> EventCollector:
         if call.expect is not None:
-            cli.check_version(self._storage, call.stack, call.expect)
+            version_checks.check_version(self._storage, call.stack, call.expect)
         with self._home.folder(call.stack, call.config or {}, call.secret_config or {}) as folder:
             if url != self._url or self._storage.load(call.stack) is None:
                 self._run(call.stack, ("stack", "init", "--no-select"), "creation", folder, url, stop)
@@ -335,7 +332,7 @@ class AutomationApiEngine:
     def _build_request(self, call: OperationRequest, folder: str, url: str) -> WorkerRequest:
         options, program = call.options, call.program
         if program is not None and call.expect is not None:
-            program = cli.VersionCheckedProgram(program, self._url, call.stack, call.expect)
+            program = version_checks.VersionCheckedProgram(program, self._url, call.stack, call.expect)
         arguments = {
             "message": call.message,
             "parallel": options.parallel or self._parallel,
@@ -365,8 +362,8 @@ class AutomationApiEngine:
             self._storage.cancel_abandoned(call.stack, math.inf)
             raise
         except CommandError as error:
-            moved = None if call.expect is None else cli.parse_stack_moved(collector.diagnostics)
-            raise moved or cli.translate_update_error(
+            moved = None if call.expect is None else version_checks.parse_stack_moved(collector.diagnostics)
+            raise moved or cli_errors.translate_update_error(
                 error,
                 call.name,
                 str(call.stack),
@@ -392,7 +389,7 @@ class AutomationApiEngine:
         try:
             return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
         except CommandError as error:
-            raise cli.translate_error(error, operation_name, str(stack)) from error
+            raise cli_errors.translate_error(error, operation_name, str(stack)) from error
 
     def _environment(self, url: str) -> dict[str, str]:
         # Pass the current environment, because a worker only inherits the environment at startup.
@@ -412,7 +409,7 @@ class AutomationApiEngine:
             outputs=outputs.values,
             changes=collector.changes,
             duration_seconds=time.monotonic() - started,
-            version=cli.stored_version(self._storage, call.stack),
+            version=version_checks.stored_version(self._storage, call.stack),
             secret_names=outputs.secret_names,
             steps=collector.steps,
         )

@@ -9,20 +9,17 @@ from typing import Any, Concatenate, Final, ParamSpec
 
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.adapters.automation_api.inline_program import run_program
+from automation.adapters.automation_api.plan_steps import is_shown_in_plan, to_plan_step
 from automation.errors import DeployFailed
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translate_errors
-from automation.functions.plan_model import Difference, Step
+from automation.functions.plan_model import Step
 from automation.functions.program import retain_applied_outputs
 from automation.ports import Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
 from engine import StackMoved as EngineStackMoved
 from engine.options import Options
-from engine.reporting.differences import Change, changes, reason
-from engine.state import urns
-from engine.values.paths import ABSENT
-from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXTS
 
 _Arguments = ParamSpec("_Arguments")
 
@@ -166,57 +163,3 @@ def _translate_errors(stack: str) -> Iterator[None]:
             summary = f"the update of stack {stack} failed"
             reason = ": ".join((summary, *error.diagnostics[:1]))
             raise DeployFailed(reason, details=error.diagnostics, public=summary) from error
-
-
-# Converts an engine's step events to the steps of our plans.
-
-_UNCHANGED: Final = frozenset({"same", "read", "refresh"})
-_PULUMI_TYPE_PREFIX: Final = "pulumi:"
-"""Type prefix of stacks and providers, which are not cluster objects."""
-
-
-def is_shown_in_plan(metadata: Mapping[str, Any]) -> bool:
-    """Return whether a plan shows the step.
-
-    A replacement is shown once. Components and providers are not shown.
-    """
-    state = metadata["new"] or metadata["old"]
-    is_program_resource = bool(state.get("custom")) and not metadata["type"].startswith(_PULUMI_TYPE_PREFIX)
-    return is_program_resource and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
-
-
-def to_plan_step(metadata: Mapping[str, Any]) -> Step:
-    """Return a step with all details that a plan shows."""
-    old, new = metadata["old"] or {}, metadata["new"] or {}
-    return Step(
-        op=metadata["op"],
-        type=metadata["type"],
-        name=urns.parse(metadata["urn"]).name,
-        id=str(old.get("id") or ""),
-        reason=reason(metadata),
-        differences=tuple(map(_difference, changes(metadata))),
-        before=_to_readable_json(old.get("inputs") or {}),
-        after=_to_readable_json(new.get("inputs") or {}),
-    )
-
-
-def _difference(change: Change) -> Difference:
-    return Difference(
-        path=change.path,
-        before=_to_readable_json(change.old),
-        after=_to_readable_json(change.new),
-        replaces=change.replaces,
-    )
-
-
-def _to_readable_json(value: Any) -> Any:
-    """Return a value of an engine event as readable JSON, with placeholders for secret and unknown values."""
-    if value is ABSENT:
-        return None
-    if isinstance(value, Mapping):
-        if SIGNATURE in value:
-            return "[secret]" if value[SIGNATURE] == SECRET else "[special]"
-        return {key: _to_readable_json(item) for key, item in value.items() if not str(key).startswith("__")}
-    if isinstance(value, list):
-        return [_to_readable_json(item) for item in value]
-    return "[unknown]" if isinstance(value, str) and value in UNKNOWN_TEXTS else value

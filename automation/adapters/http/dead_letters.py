@@ -12,9 +12,9 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.http.failures import describe_connection_error
-from automation.dead_letters.model import is_retryable_status
+from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 
 DEAD_LETTER_SINK_TIMEOUT_SECONDS: Final = 25.0
 """Timeout for the sink. Below the 30-second delivery timeout, so the sender gets the result."""

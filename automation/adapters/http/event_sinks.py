@@ -9,12 +9,13 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.http.failures import describe_connection_error, describe_response
-from automation.calls import messages
+from automation.calls import scheduler_results
 from automation.calls.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.errors import BacklogFull, DependencyUnavailable
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
-from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
+from automation.outbox.outbox import Outbox
+from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, EventRejected, GuardedSink, Sinks
 from automation.settings import AutomationSettings
 from components.event_paths import ACCEPTED_HEADER
 
@@ -131,5 +132,6 @@ def scheduler_sink(settings: AutomationSettings) -> GuardedSink | None:
         return None
     url = settings.delivery.scheduler_uri.rstrip("/") + "/fusion/execution/response"
     return GuardedSink(
-        HttpSink(url, messages.SCHEDULER_TIMEOUT_SECONDS), CircuitBreaker(messages.SCHEDULER_BREAKER_POLICY)
+        HttpSink(url, scheduler_results.SCHEDULER_TIMEOUT_SECONDS),
+        CircuitBreaker(scheduler_results.SCHEDULER_BREAKER_POLICY),
     )

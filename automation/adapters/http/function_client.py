@@ -11,7 +11,7 @@ from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError
 from urllib3.response import BaseHTTPResponse
 
 from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS
-from automation.calls.messages import (
+from automation.calls.responses import (
     MAX_RESPONSE_BYTES,
     FunctionResponse,
     InvocationInterrupted,

@@ -14,8 +14,8 @@ from automation.adapters.kubernetes.client import (
     translate_errors,
 )
 from automation.errors import DependencyUnavailable
-from automation.functions.pod_status import event_lines
-from automation.outbox.outbox import BreakerPolicy, CircuitBreaker
+from automation.functions.pod_events import event_lines
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker
 from automation.ports import Admissions, BuildObjects, Reservation
 from automation.settings import AutomationSettings
 from components.manifests import kaniko

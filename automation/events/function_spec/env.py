@@ -2,16 +2,10 @@
 
 from typing import Final
 
-from automation.events import field_readers
+from automation.events import string_formats
 from automation.events.configuration import INPUT_FORMATS, SecretVariable
-from automation.events.field_readers import (
-    Fields,
-    Syntax,
-    format_value,
-    matching,
-    reject_unknown_fields,
-    section,
-)
+from automation.events.field_readers import Fields, format_value, reject_unknown_fields, section
+from automation.events.string_formats import Syntax, matching
 from components.manifests.function_variables import RESERVED, reserved_name_message
 from components.naming import SECRET_PREFIX
 
@@ -30,7 +24,7 @@ VARIABLE_NAME: Final = matching(
 
 _SECRET: Final = Syntax(
     f"the name of a function Secret, which starts with {SECRET_PREFIX}",
-    lambda text: text.startswith(SECRET_PREFIX) and field_readers.OBJECT_NAME.accepts(text),
+    lambda text: text.startswith(SECRET_PREFIX) and string_formats.OBJECT_NAME.accepts(text),
 )
 
 _SECRET_KEY: Final = matching(r"[A-Za-z0-9._-]{1,253}", "1 to 253 letters, digits, '.', '-' and '_'")

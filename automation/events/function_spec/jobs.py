@@ -3,7 +3,8 @@
 import re
 from typing import Final
 
-from automation.events.field_readers import LABEL, Fields, ParseContext, matching, section, without_none
+from automation.events.field_readers import Fields, ParseContext, section, without_none
+from automation.events.function_ids import LABEL
 from automation.events.function_spec.resources import CPU, MEMORY, format_cpu, format_memory, quantity
 from automation.events.job_limits import (
     GPU,
@@ -13,7 +14,9 @@ from automation.events.job_limits import (
     JobChanges,
     JobLimits,
 )
-from automation.events.model import JobStart, Notice, to_json_text
+from automation.events.json_text import to_json_text
+from automation.events.model import JobStart, Notice
+from automation.events.string_formats import matching
 
 _JOB_FIELDS: Final = ("timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries")
 _MAX_DEVICES: Final = 1000

@@ -4,15 +4,9 @@ from collections.abc import Callable
 from math import ceil
 from typing import Any, Final
 
-from automation.events.field_readers import (
-    Fields,
-    Syntax,
-    as_integer,
-    matching,
-    reject_unknown_fields,
-    section,
-)
+from automation.events.field_readers import Fields, as_integer, reject_unknown_fields, section
 from automation.events.quantities import parse_cpu, parse_memory
+from automation.events.string_formats import Syntax, matching
 
 CPU: Final = matching(
     r"[1-9][0-9]{0,6}m|(?![0.]+\Z)[0-9]{1,3}(\.[0-9]{1,3})?", "a CPU quantity such as 250m or 1.5"

@@ -12,7 +12,8 @@ from automation.events.field_readers import Fields, reject_unknown_fields, secti
 from automation.events.function_spec.env import VARIABLE_NAME, variables
 from automation.events.function_spec.resources import requests_and_limits
 from automation.events.function_spec.rollout import failure_limit, rollout_policy
-from automation.events.triggers import returned_event_types, schedules, subscriptions
+from automation.events.schedules import schedules
+from automation.events.triggers import returned_event_types, subscriptions
 from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs
 from components.manifests.invocation_history import MASKS_ALLOWED, HistorySettings, parse_masks
 

@@ -3,8 +3,9 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation.events import field_readers
-from automation.events.field_readers import Fields, format_value, matching, reject_unknown_fields, section
+from automation.events import string_formats
+from automation.events.field_readers import Fields, format_value, reject_unknown_fields, section
+from automation.events.string_formats import matching
 from automation.source.languages import LANGUAGES
 from components.manifests.function import COMMAND_PREFIX
 
@@ -90,20 +91,20 @@ def parse_source(source: Fields, present: bool, language: str | None) -> dict[st
         return {"code": _parse_inline_source(block, language)}
     reject_unknown_fields(block, f"spec.source.{kind}", "bucket", "key", "prefix", "region", "endpoint")
     return {
-        "source_bucket": block.text("bucket", syntax=field_readers.BUCKET),
-        "source_prefix": block.required("key", "prefix", syntax=field_readers.OBJECT_KEY),
-        "source_endpoint": block.text("endpoint", syntax=field_readers.PRINTABLE) or "",
+        "source_bucket": block.text("bucket", syntax=string_formats.BUCKET),
+        "source_prefix": block.required("key", "prefix", syntax=string_formats.OBJECT_KEY),
+        "source_endpoint": block.text("endpoint", syntax=string_formats.PRINTABLE) or "",
     }
 
 
 def _image(block: Fields) -> str:
     reject_unknown_fields(block, "spec.source.image", "repository", "tag", "digest", "pull_policy")
-    repository = block.required("repository", syntax=field_readers.IMAGE)
+    repository = block.required("repository", syntax=string_formats.IMAGE)
     tag = block.text("tag", syntax=_TAG)
-    digest = block.text("digest", syntax=field_readers.DIGEST)
+    digest = block.text("digest", syntax=string_formats.DIGEST)
     reference = repository + (f":{tag}" if tag and not digest else "") + (f"@{digest}" if digest else "")
-    if repository and not field_readers.IMAGE.accepts(reference):
-        block.reject("spec.source.image", reference, field_readers.IMAGE.allowed)
+    if repository and not string_formats.IMAGE.accepts(reference):
+        block.reject("spec.source.image", reference, string_formats.IMAGE.allowed)
     return reference
 
 

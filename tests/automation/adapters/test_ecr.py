@@ -5,7 +5,7 @@ import json
 import boto3
 import pytest
 
-from automation.adapters import registries
+from automation.adapters import ecr as adapter_ecr
 from automation.errors import DependencyUnavailable
 from automation.ports import tag_suffix
 from automation.source.image_layers import PushedImage
@@ -59,7 +59,7 @@ def repositories(cloud):
 
 
 def ecr(**options):
-    return registries.create(settings(registry=REGISTRY, registry_options=RegistrySettings(**options)))
+    return adapter_ecr.create(settings(registry=REGISTRY, registry_options=RegistrySettings(**options)))
 
 
 def push(cloud, image):
@@ -78,7 +78,7 @@ def test_ecr_never_uses_other_storage_key(storage, signer, between, closed, monk
     """A file has the credentials that come after the environment's, as a pod's role does."""
     (tmp_path / "role").write_text("[default]\naws_access_key_id = role\naws_secret_access_key = secret\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "role"))
-    registry = closed(registries.create(settings(registry=REGISTRY, secret_access_key="secret", **storage)))
+    registry = closed(adapter_ecr.create(settings(registry=REGISTRY, secret_access_key="secret", **storage)))
     registry.has_image(f"{IMAGES}:t")
     assert f"Credential={signer}/" in between.credentials[0]
     assert f"/{REGION}/ecr/" in between.credentials[0]
@@ -112,7 +112,7 @@ def test_an_existing_repository_is_not_changed(cloud, closed):
 
 @cases("ghcr.io", "localhost:5001", f"{REGISTRY}.evil.test")
 def test_other_registries_need_no_repository(registry, between):
-    other = registries.create(settings(environment="local", registry=registry))
+    other = adapter_ecr.create(settings(environment="local", registry=registry))
     other.ensure_repositories()
     assert (other.is_tag_taken(f"{registry}/knative-lambdas:t"), between.requests) == (False, [])
 
@@ -154,7 +154,7 @@ def test_denied_create_names_missing_permission(between, closed, caplog):
 
 async def test_plan_creates_nothing_and_rebuild_gets_new_tag(cloud, make_world):
     world = make_world(environment="dev", registry=REGISTRY)
-    world.destination = registries.create(world.settings)
+    world.destination = adapter_ecr.create(world.settings)
     world.restart()
     assert ((await world.send(dry(world.build_start()))).status, repositories(cloud)) == ("planned", {})
     started = await world.send(world.build_start())

@@ -12,8 +12,13 @@ from pulumi.automation.errors import CommandError
 from pulumi_kubernetes.core.v1 import ConfigMap
 
 from automation.adapters import engine_factory
-from automation.adapters.automation_api import cli
-from automation.adapters.automation_api import function_stacks as pulumi_stacks
+from automation.adapters.automation_api import (
+    cli_errors,
+    engine_events,
+    plan_steps,
+    running_operations,
+    version_checks,
+)
 from automation.adapters.automation_api.worker import deserialize, serialize
 from automation.errors import DependencyUnavailable
 from automation.functions.program import PLACEMENT, TENANT_ISOLATION
@@ -87,13 +92,13 @@ def command_error(stderr):
     ("something else", errors.EngineError),
 )
 def test_error_type_is_derived_from_stderr(stderr, kind):
-    assert type(cli.translate_error(command_error(stderr), "the import", "fn-a")) is kind
+    assert type(cli_errors.translate_error(command_error(stderr), "the import", "fn-a")) is kind
 
 
 def test_update_error_uses_first_diagnostic():
     arguments = command_error("update failed"), "update", "fn-a", ("no such image", "another")
     failed, canceled = (
-        cli.translate_update_error(*arguments, canceled=is_canceled, terminated=False)
+        cli_errors.translate_update_error(*arguments, canceled=is_canceled, terminated=False)
         for is_canceled in (False, True)
     )
     assert (type(failed), type(canceled)) == (errors.UpdateFailed, errors.UpdateCanceled)
@@ -102,10 +107,10 @@ def test_update_error_uses_first_diagnostic():
 
 def test_tally_collects_errors_and_changes():
     texts = {"<{%fg 1%}>no such image<{%reset%}>\n": "error", "slow": "info", "update failed": "error"}
-    tally = cli.EventCollector((passed_on := []).append)
+    tally = engine_events.EventCollector((passed_on := []).append)
     for text, severity in texts.items():
         tally.record({"diagnosticEvent": {"severity": severity, "message": text}})
-    (alone := cli.EventCollector(None)).record({"summaryEvent": {"resourceChanges": {"create": 2}}})
+    (alone := engine_events.EventCollector(None)).record({"summaryEvent": {"resourceChanges": {"create": 2}}})
     assert (tally.diagnostics, len(passed_on)) == (("no such image",), 3)
     assert (alone.changes, alone.steps) == ({"create": 2}, ())
 
@@ -119,13 +124,13 @@ def step(op="update", kind="kubernetes:core/v1:ConfigMap", logical=True, **input
 
 def test_plan_lists_changed_objects_without_secrets():
     others = step("same"), step("create", "pulumi:providers:kubernetes"), step("replace", logical=False)
-    assert [pulumi_stacks.is_shown_in_plan(metadata) for metadata in (step("create"), *others)] == [
+    assert [plan_steps.is_shown_in_plan(metadata) for metadata in (step("create"), *others)] == [
         True,
         False,
         False,
         False,
     ]
-    planned = pulumi_stacks.to_plan_step(
+    planned = plan_steps.to_plan_step(
         step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}})
     )
     assert (planned.name, planned.id, planned.before) == ("settings", "ns/settings", {})
@@ -135,11 +140,11 @@ def test_plan_lists_changed_objects_without_secrets():
 def test_detects_stack_moved_in_diagnostics(tmp_path):
     backend, stack = FileBackend(tmp_path), StackRef("functions", "fn-a")
     version = Engine(backend, {}).up(stack, lambda: pulumi.export("a", 1)).version
-    cli.check_version(Storage(backend), stack, version)
+    version_checks.check_version(Storage(backend), stack, version)
     with pytest.raises(errors.StackMoved) as moved:
-        cli.check_version(Storage(backend), stack, "")
-    assert cli.parse_stack_moved([f"Traceback\nStackMoved: {moved.value}"]).present == version
-    assert cli.parse_stack_moved(["no such image"]) is None
+        version_checks.check_version(Storage(backend), stack, "")
+    assert version_checks.parse_stack_moved([f"Traceback\nStackMoved: {moved.value}"]).present == version
+    assert version_checks.parse_stack_moved(["no such image"]) is None
 
 
 def test_serializes_closures_or_fails_with_hint():
@@ -157,7 +162,7 @@ def test_close_stops_and_rejects_operations():
             begun.set()
             return stopped.wait(10)
 
-    running, begun, stopped = cli.RunningOperations(), threading.Event(), threading.Event()
+    running, begun, stopped = running_operations.RunningOperations(), threading.Event(), threading.Event()
     (canceled := Cancellation()).cancel()
     with pytest.raises(errors.UpdateCanceled):
         operate(canceled)

@@ -17,11 +17,11 @@ from automation.adapters.kubernetes.secret_storage import KubernetesSecretStorag
 from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
 from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
 from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
-from automation.adapters.observability import PodMetrics
+from automation.adapters.pod_metrics import PodMetrics
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.periodic_tasks import Position
+from automation.task_leases import Position
 from components.manifests import job_run
 from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels

@@ -10,11 +10,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.adapters import observability
-from automation.adapters.observability import Loki, PrometheusCalls, PrometheusHistory
+from automation.adapters import loki, pod_metrics
+from automation.adapters.loki import Loki
+from automation.adapters.prometheus import PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.logs.sources import HOUR, MINUTE
+from automation.logs.stored_logs import HOUR, MINUTE
 from automation.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
@@ -65,7 +66,7 @@ def loki_with(server, closed, monkeypatch):
 
 @cases(True, False)
 def test_paged_lines_are_ordered(is_label, loki_with, server, monkeypatch):
-    monkeypatch.setattr(observability, "PAGE_SIZE", 4)
+    monkeypatch.setattr(loki, "PAGE_SIZE", 4)
     lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
     other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
     results = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
@@ -118,7 +119,7 @@ def test_sends_loki_credentials_and_reports_errors(login, sent, loki_with, serve
 )
 def test_metrics_address_comes_from_annotations(annotations, place):
     pod = {"metadata": {"annotations": annotations}, "status": {"podIP": "127.1.2.3"}}
-    assert observability.metrics_url(pod) == f"http://127.1.2.3:{place}"
+    assert pod_metrics.metrics_url(pod) == f"http://127.1.2.3:{place}"
 
 
 def test_counts_invocations_or_reports_error(server, nobody, closed):

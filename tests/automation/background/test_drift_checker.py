@@ -6,9 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from automation.background.drift_checker import MINUTE, Action, DriftChecker, select_due_stacks
-from automation.events.model import Kind
-from automation.periodic_tasks import Position
+from automation.background.drift_checker import MINUTE, DriftChecker, select_due_stacks
+from automation.background.restoration import Action
+from automation.events.outbox_events import Kind
+from automation.task_leases import Position
 from components.settings.drift import DriftSettings
 from kn_common.state_storage.system import REAL
 from tests.automation import factories

@@ -10,7 +10,8 @@ import pytest
 from automation.assembly import create_image_scanner
 from automation.background import image_scanner
 from automation.background.image_scanner import parse_reports
-from automation.events.model import FunctionId, Kind
+from automation.events.model import FunctionId
+from automation.events.outbox_events import Kind
 from components.manifests import rescan
 from components.manifests.containers import plain_values
 from components.settings.registry import RegistrySettings

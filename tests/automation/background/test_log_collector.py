@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs import sources
-from automation.logs.sources import BucketLogStore
+from automation.logs.stored_logs import BucketLogStore
 from automation.runs.store import Query, RunStore
 from components.manifests import invocation_records
 from kn_common.state_storage.system import REAL, System

@@ -6,8 +6,9 @@ from dataclasses import replace
 from functools import partial
 from unittest.mock import Mock
 
-from automation.builds import archive, history
-from automation.builds.history import Query
+from automation.builds import built_images, entries
+from automation.builds import spans as build_spans
+from automation.builds.queries import Query
 from automation.errors import RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
@@ -63,7 +64,7 @@ async def test_build_is_recorded_from_start_to_end(end, reported, kept, world):
 def test_failed_build_includes_pod_events(pod, lines, world):
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else raise_unavailable()
     world.fail_build(world.start(), **pod)
-    assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
+    assert (entries.entry_of(world.function, world.recorded.build).pod_events or []) == lines
     emitted = cloudevents.build_data(world.recorded, world.recorded.build, "failed", NOW)
     assert emitted.get("podEvents", []) == lines
 
@@ -90,7 +91,7 @@ async def test_lists_are_sorted_and_filtered(world):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         world.start("both", function=function, build_id="b1")
-    assert [entry.status for entry in archive.parse_index(world.archive.scan())] == [None, None, "failed"]
+    assert [entry.status for entry in entries.parse_index(world.archive.scan())] == [None, None, "failed"]
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await list_builds(world), reads.call_count) == ([third, second, first], 2)
@@ -103,16 +104,16 @@ async def test_lists_are_sorted_and_filtered(world):
 
 
 def test_reads_newer_entries_and_rejects_invalid():
-    entry = archive.entry_of(factories.FUNCTION, factories.broken().build)
-    newer = json.dumps({**json.loads(archive.dump_entry(entry)), "weight": 1})
-    assert archive.load_entry(newer.encode()) == entry
+    entry = entries.entry_of(factories.FUNCTION, factories.broken().build)
+    newer = json.dumps({**json.loads(entries.dump_entry(entry)), "weight": 1})
+    assert entries.load_entry(newer.encode()) == entry
     with expect_error("invalid build record", ValueError):
-        archive.load_entry(b'{"build_id": "b1"}')
+        entries.load_entry(b'{"build_id": "b1"}')
 
 
 def test_image_lookup_is_tenant_scoped():
     objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, base_layers_hash="hash")
-    images = archive.BuiltImages(objects)
+    images = built_images.BuiltImages(objects)
     images.after(factories.running(), replace(factories.running(), built=built), None)
     assert images.find("tp1", "hash").image == IMAGE
     assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
@@ -143,7 +144,7 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
     never_ran=(RUNNING, factories.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
 def test_spans_exist_for_timed_steps(build, event, steps):
-    spans = [(step.name, step.began, step.ended) for step in history.build_steps(build, event, NOW)]
+    spans = [(step.name, step.began, step.ended) for step in build_spans.build_steps(build, event, NOW)]
     assert spans == [(name, *map(at, times)) for name, times in steps.items()]
 
 
@@ -155,7 +156,7 @@ def test_spans_exist_for_timed_steps(build, event, steps):
 def test_build_span_is_recorded_at_end(end, status, failure):
     tracer, before = Mock(), replace(factories.building(), build=RUNNING)
     for build in (RUNNING, end):
-        history.record_spans(tracer, before, replace(before, build=build), None, NOW)
+        build_spans.record_spans(tracer, before, replace(before, build=build), None, NOW)
     (span,) = (call.kwargs for call in tracer.record_span.call_args_list)
     assert (span["attributes"]["build.status"], span["failure"]) == (status, failure)
     assert span["attributes"].get("error.type") == ("oom" if failure else None)

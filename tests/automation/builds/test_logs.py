@@ -7,7 +7,8 @@ from unittest.mock import Mock
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.builds.archive import Archive, entry_of
+from automation.builds.archive import Archive
+from automation.builds.entries import entry_of
 from automation.builds.logs import (
     MAX_FAILURES,
     MAX_LINE_BYTES,

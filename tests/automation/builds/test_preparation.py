@@ -7,7 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import runtimes
-from automation.builds.preparation import prepare, read_wrappers, source_locations
+from automation.builds.code_location import source_locations
+from automation.builds.preparation import prepare
+from automation.builds.wrappers import read_wrappers
 from automation.errors import ReplicaOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Durable, Layers
 from automation.functions.inputs import CodeRequest

@@ -5,7 +5,8 @@ from unittest.mock import DEFAULT, Mock
 
 import pytest
 
-from automation.builds.queue import CACHE_TTL, RESERVATION_TTL, BuildStarter
+from automation.builds.build_starts import BuildStarter
+from automation.builds.queue import CACHE_TTL, RESERVATION_TTL
 from automation.errors import DeployFailed, Saturated, StackBusy
 from automation.events.model import FunctionId
 from automation.ports import Admissions, Reservation

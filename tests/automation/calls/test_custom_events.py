@@ -11,17 +11,18 @@ from urllib.parse import quote
 
 import pytest
 
-from automation.calls.custom_events import CustomEventRouter, to_invocation
+from automation.calls.custom_events import CustomEventRouter
 from automation.calls.delayed_events import DelayedEvents, allow_all
+from automation.calls.durable_starts import to_invocation
+from automation.calls.function_triggers import FunctionTriggers
 from automation.calls.start_events import TraceContext, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription
-from automation.dead_letters.model import is_retryable_status
+from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.http_event import parse_http_event
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
-from automation.outbox.outbox import EventRejected
-from automation.rollout_watcher import FunctionTriggers
+from automation.outbox.sinks import EventRejected
 from kn_common.state_storage.system import REAL
 from runtimes.python.wrapper import durable
 from runtimes.python.wrapper.context import Context, correlation_id, parse_trace

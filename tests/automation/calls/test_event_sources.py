@@ -6,10 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.calls import subscribers as chains
+from automation.calls import event_routes
 from automation.calls.custom_events import CustomEventRouter
+from automation.calls.event_routes import parse_event_types
 from automation.calls.event_sources import EventSenders, default_source
-from automation.calls.subscribers import Subscribers, Subscription, parse_event_types
+from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from kn_common.state_storage.system import REAL
@@ -127,17 +128,17 @@ NEVER = [
 def test_plan_evaluates_the_whole_filter(entry, lines):
     functions = links({"type": "paid", **entry})
 
-    assert chains.describe_routing(ORDERS, functions) == lines
+    assert event_routes.describe_routing(ORDERS, functions) == lines
     warning = "the filter for paid matches no function that publishes it: io.knative.lambda/orders"
-    assert chains.describe_subscriptions(MAIL, functions) == ([warning] if lines is NEVER else [])
-    assert chains.routes_of(MAIL, functions)[0][0].functions == (() if lines is NEVER else (ORDERS,))
+    assert event_routes.describe_subscriptions(MAIL, functions) == ([warning] if lines is NEVER else [])
+    assert event_routes.routes_of(MAIL, functions)[0][0].functions == (() if lines is NEVER else (ORDERS,))
 
 
 def test_plan_includes_a_subscriber_that_names_no_type():
-    assert chains.describe_routing(ORDERS, links({"source": "io.knative.lambda/orders"})) == ALWAYS
+    assert event_routes.describe_routing(ORDERS, links({"source": "io.knative.lambda/orders"})) == ALWAYS
 
 
 @cases(({"source": "io.knative.lambda/orders"}, ""), ({"subject": "17"}, "acme/mail → acme/mail"))
 def test_filter_that_excludes_the_publisher_breaks_a_cycle(entry, cycle):
     with expect_error(cycle):
-        chains.reject_cycle(MAIL, links({"type": "paid", **entry}, ["paid"]))
+        event_routes.reject_cycle(MAIL, links({"type": "paid", **entry}, ["paid"]))

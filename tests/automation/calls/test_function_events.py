@@ -11,7 +11,7 @@ from automation.calls.start_events import TraceContext
 from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import EventNotAllowed, InvalidEvent
 from automation.events.event_rules import RESPONSE_TYPES
-from automation.events.field_readers import tenant_of
+from automation.events.function_ids import tenant_of
 from automation.events.http_binding import BATCH, STRUCTURED
 from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId

@@ -10,14 +10,12 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from automation import errors
-from automation.calls import invoker, messages
-from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS, Invoker, ProcessExits, SignedInvocations
-from automation.calls.messages import (
-    FunctionResponse,
-    InvocationInterrupted,
-    ResponseWithheld,
-    SchedulerCallbacks,
-)
+from automation.calls import messages, responses, signed_invocations
+from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS, Invoker
+from automation.calls.process_exits import ProcessExits
+from automation.calls.responses import FunctionResponse, InvocationInterrupted, ResponseWithheld
+from automation.calls.scheduler_results import SchedulerCallbacks
+from automation.calls.signed_invocations import SignedInvocations
 from automation.errors import (
     DependencyUnavailable,
     FunctionNotReady,
@@ -30,7 +28,7 @@ from automation.events.model import FunctionId, Reply, ResponseEvent
 from automation.events.parser import parse
 from automation.functions.pod_status import last_container_exit
 from automation.functions.state import Deployment, FunctionState, Rollout
-from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
 from tests.automation import factories
@@ -249,7 +247,7 @@ async def test_base64_payload_arrives_as_bytes(kind, world):
     (500, b"oh", ("answered", "", "the function returned 500")),
 )
 def test_response_becomes_run_entry(status, body, entry):
-    actual = messages.as_entry(call(), ResponseEvent(status=status, headers={}, body=body), NOW)
+    actual = responses.as_entry(call(), ResponseEvent(status=status, headers={}, body=body), NOW)
     assert (actual.kind, actual.code, actual.message) == entry
 
 
@@ -260,11 +258,11 @@ def test_response_becomes_run_entry(status, body, entry):
     (503, b"upstream connect error. reset reason: connection termination", InvocationInterrupted),
 )
 def test_gateway_error_shows_whether_function_ran(status, body, error):
-    messages.raise_for_gateway_error(
+    responses.raise_for_gateway_error(
         NAME, response(status, body, **SUCCESS_RESPONSE.headers)
     )  # the function's own
     with pytest.raises(error, match=f"the gateway returned {status}"):
-        messages.raise_for_gateway_error(NAME, response(status, body))
+        responses.raise_for_gateway_error(NAME, response(status, body))
 
 
 def logged(message, logger="wrapper", level="info"):
@@ -377,7 +375,7 @@ async def test_in_flight_duplicate_is_rejected_until_timeout():
 
 
 async def test_failed_signed_invocation_has_limited_retries(monkeypatch):
-    monkeypatch.setattr(invoker, "MAX_ATTEMPTS", 3)
+    monkeypatch.setattr(signed_invocations, "MAX_ATTEMPTS", 3)
     replicas = Replicas(UNAVAILABLE, UNAVAILABLE, UNAVAILABLE)
     for error, message in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
         with pytest.raises(error, match=message):

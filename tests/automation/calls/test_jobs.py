@@ -6,8 +6,9 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from automation.calls import job_runs
-from automation.calls.job_runs import JobRuns, JobRunWatcher
+from automation.calls import job_results, job_runs
+from automation.calls.job_results import JobRunWatcher
+from automation.calls.job_runs import JobRuns
 from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobLimits
 from automation.events.parser import parse
@@ -249,7 +250,7 @@ def test_event_cannot_exceed_approved_limits(job, reported, idle):
 )
 def test_job_ends_with_any_response(status, body, result, message):
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
-    end = job_runs.attempt_outcome(
+    end = job_results.attempt_outcome(
         {"status": {"conditions": [complete]}}, None, {"status": status, "body": body}
     )
     assert (end.result, end.message) == (result, message)

@@ -7,9 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.adapters.observability import parse_durations
+from automation.adapters.pod_metrics import parse_durations
 from automation.calls import statistics
-from automation.calls.statistics import Instance, InvocationCounter, InvocationStatistics, quantile
+from automation.calls.local_statistics import Instance, InvocationCounter, quantile
+from automation.calls.statistics import InvocationStatistics
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from runtimes.python.wrapper.metrics import Metrics

@@ -7,15 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.calls import subscribers as chains
-from automation.calls.subscribers import (
-    EventRoute,
-    EventTypes,
-    Subscribers,
-    Subscription,
-    SubscriptionWatcher,
-    parse_event_types,
-)
+from automation.calls import event_routes
+from automation.calls.event_routes import EventRoute, EventTypes, parse_event_types
+from automation.calls.subscribers import Subscribers, Subscription
+from automation.calls.subscription_watcher import SubscriptionWatcher
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from tests.automation.tables import cases, expect_error
@@ -148,9 +143,9 @@ def test_plan_lists_related_subscribers():
         "the published event invoice.made triggers acme/c",
         "the published event paper.out triggers no function",
     ]
-    assert chains.describe_routing(A, links) == ["order.paid also triggers acme/b", *returned_lines]
-    assert "publish events with `emit`" in chains.describe_routing(A, links, serves_http=True)[-1]
-    assert "emit" not in str(chains.describe_routing(B, links, serves_http=True))
+    assert event_routes.describe_routing(A, links) == ["order.paid also triggers acme/b", *returned_lines]
+    assert "publish events with `emit`" in event_routes.describe_routing(A, links, serves_http=True)[-1]
+    assert "emit" not in str(event_routes.describe_routing(B, links, serves_http=True))
     assert (
         parse_event_types("spoilt", "")
         == parse_event_types("", "[]")
@@ -165,10 +160,10 @@ def test_finds_upstream_and_downstream_functions():
         B: declared(("order.*", "refund"), ("invoice.made", "audit")),
     }
     links |= {C: declared(("invoice.made",)), OTHERS: declared(("invoice.made",), ("refund",))}
-    before, after = chains.routes_of(B, links)
+    before, after = event_routes.routes_of(B, links)
     assert before == [EventRoute("order.*", (A,)), EventRoute("refund", ())]
     assert after == [EventRoute("invoice.made", (C,)), EventRoute("audit", ())]
-    assert chains.routes_of(FunctionId("acme", "quiet"), links) == ([], [])
+    assert event_routes.routes_of(FunctionId("acme", "quiet"), links) == ([], [])
 
 
 CHAIN = {B: declared(("b",), ("c",)), C: declared(("c",), ("a.x",))}
@@ -187,13 +182,13 @@ CHAIN = {B: declared(("b",), ("c",)), C: declared(("c",), ("a.x",))}
 )
 def test_rejects_cycle_unless_allowed(links, circle):
     with expect_error(circle):
-        chains.reject_cycle(A, links)
+        event_routes.reject_cycle(A, links)
 
 
 def test_cycle_check_compares_each_function_once(monkeypatch):
-    monkeypatch.setattr(chains, "_any_overlap", compare := Mock(wraps=chains._any_overlap))
+    monkeypatch.setattr(event_routes, "_any_overlap", compare := Mock(wraps=event_routes._any_overlap))
     many = {FunctionId("acme", f"f{number}"): declared(("y",), ("z",)) for number in range(50)}
-    chains.reject_cycle(A, {**many, A: declared(("w",), ("x",))})
+    event_routes.reject_cycle(A, {**many, A: declared(("w",), ("x",))})
     assert compare.call_count == 51
 
 
@@ -202,6 +197,6 @@ def test_misspelled_subscription_gets_suggestion():
         A: parse_event_types("", '{"types": ["payment.received"]}'),
         B: parse_event_types('[{"type": ["payment.recieved", "payment.refunded", "payment.*"]}]', ""),
     }
-    assert chains.describe_subscriptions(B, links) == [
+    assert event_routes.describe_subscriptions(B, links) == [
         "no function declares that it publishes payment.recieved; did you mean payment.received?"
     ]

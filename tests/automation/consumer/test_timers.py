@@ -18,7 +18,7 @@ from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.replica import Replica
-from automation.dead_letters.rabbitmq import Server
+from automation.dead_letters.rabbitmq_connections import Server
 from tests.automation.consumer.test_consumer import ROUTES, message, process
 from tests.tinyserver import Response, TinyServer
 

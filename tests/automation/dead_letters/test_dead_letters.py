@@ -11,10 +11,19 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from aio_pika.exceptions import ConnectionClosed, DeliveryError
 
-from automation.dead_letters import model, rabbitmq, views
-from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings, extract_rejected_event
+from automation.dead_letters import (
+    causes,
+    display,
+    filters,
+    model,
+    rabbitmq_connections,
+    stores,
+    views,
+)
+from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings
 from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
-from automation.dead_letters.model import Visit
+from automation.dead_letters.rejections import extract_rejected_event
+from automation.dead_letters.stores import Visit
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
@@ -119,7 +128,7 @@ def test_last_status_determines_death_reason(codes, reason, count):
     ({}, "undelivered"),
 )
 def test_reason_falls_back_to_x_death(headers, reason):
-    assert model.reason_of(headers) == reason
+    assert causes.reason_of(headers) == reason
 
 
 @cases(
@@ -146,9 +155,9 @@ def manager_of(waiting):
 
     async def scan(wish):
         selected = [message for message in waiting if wish(message) is Visit.HOLD]
-        return [model.SelectedMessage(message=message, receipt=message) for message in selected], True
+        return [stores.SelectedMessage(message=message, receipt=message) for message in selected], True
 
-    session = Mock(scan=scan, target=AsyncMock(return_value=model.ReplayTarget(waiting=0, takers=1)))
+    session = Mock(scan=scan, target=AsyncMock(return_value=stores.ReplayTarget(waiting=0, takers=1)))
     session.replay = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
     sessions = Mock(open=lambda place: contextlib.nullcontext(session))
     return DeadLetterManager(sessions, ReplayPolicy(gap_seconds=0), Mock())
@@ -177,17 +186,17 @@ async def test_causes_are_summarized():
     ({"minAge": "30m", "maxAge": "1d"}, True),
 )
 def test_filters_by_attributes_and_age(fields, is_meant):
-    assert views.parse_query(fields, count=1).matches(described(binary()), at(3600)) is is_meant
+    assert filters.parse_query(fields, count=1).matches(described(binary()), at(3600)) is is_meant
 
 
 def test_validates_filters_and_reports_all_errors():
     for cause in (*CAUSES, "time*"):
-        assert views.parse_query({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
+        assert filters.parse_query({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
     with pytest.raises(InvalidEvent) as unknown:
-        views.parse_query({"filter": "cause=timout"}, count=1)
-    wrong = {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}
+        filters.parse_query({"filter": "cause=timout"}, count=1)
+    wrong = {"filter": "colour=red", "maxAge": "soon", "count": filters.MAX_COUNT + 1, "limit": 5}
     with pytest.raises(InvalidEvent) as many:
-        views.parse_query(wrong, count=1)
+        filters.parse_query(wrong, count=1)
     assert "allowed: subscriber_down" in unknown.value.details[0]
     assert [text.partition(":")[0] for text in many.value.details] == ["limit", "filter", "maxAge", "count"]
 
@@ -234,7 +243,7 @@ async def count_replays(letter):
     """Return whether the scheduled replay publishes a dead letter, and whether an operator's does."""
     scheduled = await manager_of([stored(letter)]).replay_due()
     manual = await manager_of([stored(letter)]).replay(
-        model.DeadLetterQueue.WAITING, views.Query(), force=True
+        stores.DeadLetterQueue.WAITING, filters.Query(), force=True
     )
     return len(scheduled.replayed), len(manual.replayed)
 
@@ -331,7 +340,7 @@ CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_i
 )
 def test_dead_letter_title_and_function(letter, function, title):
     letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
-    assert (views.function_of(letter), views.title_of(letter)) == (function, title)
+    assert (display.function_of(letter), display.title_of(letter)) == (function, title)
 
 
 @cases(
@@ -345,7 +354,7 @@ def test_dead_letter_title_and_function(letter, function, title):
     ({"data_base64": "/w=="}, "1 byte of binary data"),
 )
 def test_data_matches_handler_input(letter, data):
-    assert views.data_of(letter) == data
+    assert display.data_of(letter) == data
 
 
 # The connection to RabbitMQ, which closes idle ones.
@@ -368,8 +377,8 @@ def connection(outcomes):
     the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
 )
 async def test_reconnects_only_stale_connection(outcomes, error, monkeypatch):
-    granted, link = [*map(connection, outcomes)], rabbitmq.ReconnectingConnection(None)
-    monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
+    granted, link = [*map(connection, outcomes)], rabbitmq_connections.ReconnectingConnection(None)
+    monkeypatch.setattr(rabbitmq_connections, "connect", AsyncMock(side_effect=granted))
     with pytest.raises(error) if error else contextlib.nullcontext():
         for message in ("first", "second"):
             await link.publish(message, "exchange", "key", mandatory=True)

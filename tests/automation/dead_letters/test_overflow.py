@@ -9,10 +9,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.dead_letters import model, views
+from automation.dead_letters import model, stores, views
 from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
-from automation.dead_letters.model import Visit
 from automation.dead_letters.overflow import FIRST_WINDOW, MIN_WINDOW, RENEWAL_AGE
+from automation.dead_letters.stores import Visit
 from components.manifests.function import START_EVENT
 from tests.automation.dead_letters.test_dead_letters import binary, structured
 from tests.automation.tables import cases
@@ -45,10 +45,10 @@ class Queues:
         for message in (message for message, visit in visits if visit is Visit.DELETE):
             self.letters.remove(message)
         held = (message for message, visit in visits if visit is Visit.HOLD)
-        return [model.SelectedMessage(message=message, receipt=message) for message in held], True
+        return [stores.SelectedMessage(message=message, receipt=message) for message in held], True
 
     async def target(self):
-        return model.ReplayTarget(waiting=self.waiting, takers=1)
+        return stores.ReplayTarget(waiting=self.waiting, takers=1)
 
     async def replay(self, selected, message):
         if self.error:
@@ -112,7 +112,7 @@ async def test_overflow_is_renewed_before_it_expires():
     assert [letter for letter in queues.letters if now - letter.timestamp >= RENEWAL_AGE] == []
 
 
-@cases(("waiting", 101), ("error", model.ReplayTargetFull("the target queue is full")))
+@cases(("waiting", 101), ("error", stores.ReplayTargetFull("the target queue is full")))
 async def test_busy_target_is_not_a_failure(name, value):
     queues = Queues(many("f", 3), f=3)
     setattr(queues, name, value)
@@ -122,7 +122,7 @@ async def test_busy_target_is_not_a_failure(name, value):
 
 async def test_overflow_that_cannot_be_published_is_set_aside():
     queues = Queues(many("f", 1))
-    queues.error = model.ReplayRejected("it is too large")
+    queues.error = stores.ReplayRejected("it is too large")
     first, second = [await queues.manager.replay_overflow() for _ in range(2)]
     assert (len(first.failed), first.stopped, second.is_empty) == (1, None, True)
 

@@ -10,7 +10,7 @@ import threading
 import time
 from collections import Counter
 
-from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
+from automation.durable.heartbeats import HEARTBEAT_TIMEOUT_SECONDS
 
 
 def replica(running):

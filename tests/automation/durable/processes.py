@@ -15,7 +15,7 @@ from collections import defaultdict
 
 import urllib3
 
-from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
+from automation.durable.heartbeats import HEARTBEAT_TIMEOUT_SECONDS
 from kn_common.ports import reserve_port
 from tests.automation.storage import CONTEXTS
 

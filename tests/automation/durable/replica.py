@@ -19,7 +19,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse
 
 from automation.adapters.s3 import S3Objects
-from automation.durable import journal, leases, orchestrator
+from automation.durable import heartbeats, journal, leases, orchestrator
 from automation.durable.environment import InvocationOutcome
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
@@ -96,7 +96,7 @@ class Starter:
 async def main(storage, function, silent, ahead):
     clock = time.time
     time.time = lambda: clock() + ahead
-    journal.HEARTBEAT_SECONDS = silent / 3
+    heartbeats.HEARTBEAT_SECONDS = silent / 3
     for module in (journal, leases, orchestrator):
         module.HEARTBEAT_TIMEOUT_SECONDS = silent
     orchestrator.CLOCK_SKEW_SECONDS = 2 * silent

@@ -7,7 +7,7 @@ from dataclasses import replace
 from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
-from automation.calls.messages import FunctionResponse
+from automation.calls.responses import FunctionResponse
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.events.configuration import Configuration, Durable

@@ -10,8 +10,9 @@ from aws_durable_execution_sdk_python import durable_execution
 from automation.durable.operations import RequestRejected
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
-from automation.events.model import EventMeta, Invocation, JsonText
-from automation.outbox.outbox import EventRejected
+from automation.events.json_text import JsonText
+from automation.events.model import EventMeta, Invocation
+from automation.outbox.sinks import EventRejected
 from automation.runs.store import Query
 from tests.automation.durable.handlers import Client, waiting_callbacks
 from tests.automation.durable.sample_function import SHIP, SampleFunction

@@ -4,9 +4,10 @@ import json
 
 import pytest
 
-from automation.durable import journal as journals
-from automation.durable.journal import JOURNALS, Journal, OpenRun, OpenRuns, Timer
+from automation.durable import open_runs
+from automation.durable.journal import JOURNALS, Journal, Timer
 from automation.durable.journal_entries import STOPPED_BY
+from automation.durable.open_runs import OpenRun, OpenRuns
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
 from tests.automation.durable import entries
@@ -111,7 +112,7 @@ def test_due_markers_are_ordered_by_time(journal):
 
 
 def test_open_runs_are_limited_per_function(bucket, monkeypatch):
-    monkeypatch.setattr(journals, "MAX_OPEN_RUNS", 3)
+    monkeypatch.setattr(open_runs, "MAX_OPEN_RUNS", 3)
     runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
     for revision, run in [(2, "a"), (2, "f"), (10, "b")]:
         runs.add(function, OpenRun(revision, run))

@@ -7,7 +7,8 @@ from unittest.mock import Mock
 import pytest
 
 from automation.durable.environment import InvocationOutcome
-from automation.durable.journal import DUE, HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, Journal, ReplicaLiveness
+from automation.durable.heartbeats import HEARTBEAT_TIMEOUT_SECONDS, ReplicaLiveness
+from automation.durable.journal import DUE, JOURNALS, Journal
 from automation.durable.operations import RequestRejected
 from automation.durable.orchestrator import DURABLE_SECONDS, Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.durable import runs
+from automation.durable import pending_callbacks, run_steps
 from automation.durable.capability_keys import (
     callback_id,
     checkpoint_token,
@@ -41,7 +41,7 @@ APPROVAL_UPDATES = (
 QUESTION = {"type": "callback", "name": "approval", "question": "Is it right?"}
 TRIED = step("START"), retry(1, Error={"ErrorType": "builtins.ConnectionError", "ErrorMessage": "busy"})
 BUSY = {"code": "ConnectionError", "message": "busy"}
-LONG = json.dumps("x" * runs.MAX_CHARACTERS)
+LONG = json.dumps("x" * run_steps.MAX_CHARACTERS)
 
 
 @cases(
@@ -67,24 +67,25 @@ LONG = json.dumps("x" * runs.MAX_CHARACTERS)
     (running_journal(wait(10)).end_call("SUCCEEDED"), None, {"state": "cancelled"}),
 )
 def test_step_shows_state_and_result(journal, standing, shown):
-    (shown_step,) = runs.steps_of(journal.run)
+    (shown_step,) = run_steps.steps_of(journal.run)
     assert {name: getattr(shown_step, name) for name in shown} == shown
-    assert runs.progress_of(journal.run).get("state") == standing
-    assert standing != "waiting" or runs.waits_of(journal.run) == [shown_step]
+    assert run_steps.progress_of(journal.run).get("state") == standing
+    assert standing != "waiting" or run_steps.waits_of(journal.run) == [shown_step]
 
 
 def test_failed_handler_is_shown_as_wait():
-    (pending,) = runs.waits_of(running_journal(wait(10), now=1).fail_call().run)
+    (pending,) = run_steps.waits_of(running_journal(wait(10), now=1).fail_call().run)
     assert (pending.type, pending.attempts, pending.until) == ("handler", 1, "1970-01-01T00:00:02+00:00")
 
 
 def test_steps_are_nested_and_truncated():
     def names(*updates):
-        return [item.name for item in runs.steps_of(running_journal(*updates).run)]
+        return [item.name for item in run_steps.steps_of(running_journal(*updates).run)]
 
     outer = [update("CONTEXT", "START", id, Name=id, SubType="Map") for id in "ab"]
     items = [
-        step("START", f"i{number}", Name=f"i{number}", ParentId="a") for number in range(runs.MAX_STEPS + 10)
+        step("START", f"i{number}", Name=f"i{number}", ParentId="a")
+        for number in range(run_steps.MAX_STEPS + 10)
     ]
     assert names(*outer, items[0], items[1] | {"ParentId": "b"}) == ["a", "i0", "b", "i1"]
     ends = (item | {"Action": "SUCCEED"} for item in items[3:])
@@ -93,9 +94,9 @@ def test_steps_are_nested_and_truncated():
 
 def test_finds_step_by_name_or_id_prefix():
     run = running_journal(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
-    assert [runs.find_step_id(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
+    assert [run_steps.find_step_id(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
     with pytest.raises(RequestRejected, match=r"no step 'third'; named steps: first, .*second"):
-        runs.find_step_id(run, "third")
+        run_steps.find_step_id(run, "third")
 
 
 def test_finds_callback_or_reports_ambiguity():
@@ -104,12 +105,12 @@ def test_finds_callback_or_reports_ambiguity():
         running_journal(*APPROVAL_UPDATES, callback("d") | {"Name": "other"}).run,
     )
     assert {
-        runs.find_open_callback(single, selector).id
+        pending_callbacks.find_open_callback(single, selector).id
         for selector in ("", "approval", "w", "c", APPROVAL_UPDATES[1]["Name"])
     } == {"c"}
-    assert runs.find_open_callback(multiple, "other").id == "d"
+    assert pending_callbacks.find_open_callback(multiple, "other").id == "d"
     with pytest.raises(RequestRejected, match="is waiting for 2 callbacks; specify one of approval, other"):
-        runs.find_open_callback(multiple, "")
+        pending_callbacks.find_open_callback(multiple, "")
 
 
 RUN, SECRET, UUID = "3fa1b2c4d5e6f708", "0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90"

@@ -3,7 +3,7 @@
 import json
 
 from automation.events.encoding import to_binary_headers, to_structured_body
-from automation.events.model import JsonText
+from automation.events.json_text import JsonText
 
 ATTRIBUTES = {"id": "1", "source": "shop", "type": "order.paid"}
 

@@ -5,12 +5,13 @@ import itertools
 from operator import attrgetter
 
 from automation.events import model
+from automation.events.data_versions import convert
 from automation.events.field_readers import MAX_PROBLEMS, validation_error
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, metric_label
 from automation.events.scan_policy import Scan
-from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES, convert
-from automation.functions.pod_status import event_lines
+from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES
+from automation.functions.pod_events import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
 from tests.automation.events.parsing import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read

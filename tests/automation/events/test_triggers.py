@@ -5,7 +5,8 @@ import datetime
 from automation.events import cron
 from automation.events.cesql import compile_expression, evaluates_true
 from automation.events.filters import InvalidFilter, parse_filter
-from automation.events.triggers import is_schedule, matcher, types_of
+from automation.events.schedules import is_schedule
+from automation.events.triggers import matcher, types_of
 from tests.automation.tables import cases, expect_error
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}

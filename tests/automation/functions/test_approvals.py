@@ -5,7 +5,7 @@ from dataclasses import replace
 from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
 from automation.events.job_limits import JobLimits
 from automation.events.model import FunctionId
-from automation.functions import plan_model
+from automation.functions import plan_model, plan_permissions
 from automation.functions.approval_policy import is_same_person, matching_rules, plan_contents, plan_id
 from automation.functions.plan_model import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.plan_summary import summarize_plan
@@ -116,7 +116,7 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 )
 def test_permissions_are_listed_by_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
-    assert list(map(str, plan_model.granted_permissions(manifest))) == rights
+    assert list(map(str, plan_permissions.granted_permissions(manifest))) == rights
 
 
 def test_plan_lists_gained_and_lost_permissions():

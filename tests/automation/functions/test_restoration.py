@@ -3,8 +3,8 @@
 import json
 from dataclasses import replace
 
-from automation.background import drift_checker
-from automation.background.drift_checker import Action, SurvivingResources
+from automation.background import restoration as background_restoration
+from automation.background.restoration import Action, SurvivingResources
 from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, DriftedResource, drifted_resources
 from automation.functions.inputs import RolloutObserved
@@ -56,11 +56,14 @@ INTACT, NO_IMAGE = SurvivingResources(has_image=True), SurvivingResources(has_im
     (CANARY, NO_IMAGE, Action.BUILD, "`kn-lambda rollback tp1/parser1 2` to switch to the newer revision"),
 )
 def test_restoration_action_depends_on_remains(function, left, action, why):
-    restoration = drift_checker.plan_restoration(function.state, left)
+    restoration = background_restoration.plan_restoration(function.state, left)
     assert (restoration.action, why in restoration.why) == (action, True)
     assert action is not Action.BUILD or function is BUILDS or restoration.revision == 1
-    if not drift_checker.needs_code(function.state, left):
-        assert drift_checker.plan_restoration(function.state, replace(left, code=frozenset())) == restoration
+    if not background_restoration.needs_code(function.state, left):
+        assert (
+            background_restoration.plan_restoration(function.state, replace(left, code=frozenset()))
+            == restoration
+        )
 
 
 @cases(
@@ -74,16 +77,19 @@ def test_pull_error_marks_image_as_missing(message, action):
     remains = SurvivingResources(
         seen=RolloutObserved(number=1, ready=False, message=message), code=STORED_CODE
     )
-    assert drift_checker.plan_restoration(STARTS.state, remains).action is action
+    assert background_restoration.plan_restoration(STARTS.state, remains).action is action
     assert (
-        drift_checker.plan_restoration(STARTS.state, replace(remains, has_image=True)).action is Action.WAIT
+        background_restoration.plan_restoration(STARTS.state, replace(remains, has_image=True)).action
+        is Action.WAIT
     )
 
 
 def test_a_plan_names_duration_objects_and_secrets():
     secrets = (SecretVariable(name="KEY", secret="function-tp1", key="KEY"),)
     state = RUNS.after(scenarios.configure(secrets=secrets), ready()).state
-    restoration = drift_checker.plan_restoration(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
+    restoration = background_restoration.plan_restoration(
+        state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER))
+    )
     assert (restoration.revision, restoration.build_seconds) == (2, 90.0)
     assert (restoration.objects, restoration.secrets) == (
         ("Service ns/lambda-tp1-parser1",),

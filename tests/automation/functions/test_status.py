@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from automation.events.configuration_summary import describe_settings
 from automation.events.scan_policy import Exposure, Finding
-from automation.functions import texts
+from automation.functions import texts, time_texts
 from automation.functions.description import describe
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.functions.failure_groups import group_failures
@@ -287,24 +287,24 @@ MINUTE, HOUR, DAY = 60, 3600, 86_400
 
 
 @cases(
-    (texts.format_past_time, -59, "just now"),
-    (texts.format_past_time, 5, "just now"),
-    (texts.format_past_time, -26 * MINUTE, "26 min ago"),
-    (texts.format_past_time, -61 * MINUTE, "1 hour ago"),
-    (texts.format_past_time, -11 * HOUR, "11 hours ago"),
-    (texts.format_past_time, -13 * HOUR, "yesterday, 23:00 UTC"),
-    (texts.format_past_time, -3 * DAY, "Wednesday, 12:00 UTC"),
-    (texts.format_past_time, -12 * DAY, "19 January"),
-    (texts.format_past_time, -60 * DAY, "2 December 2025"),
-    (texts.format_future_time, 90, "in 90 s"),
-    (texts.format_future_time, 26 * MINUTE, "in 26 min"),
-    (texts.format_future_time, 3 * HOUR, "in 3 hours"),
-    (texts.format_future_time, 4 * DAY, "on Wednesday, 12:00 UTC"),
-    (texts.format_future_time, 20 * DAY, "on 20 February"),
-    (texts.format_age, -119, "119s"),
-    (texts.format_age, -2 * MINUTE, "2m"),
-    (texts.format_age, -2 * HOUR, "2h"),
-    (texts.format_age, -3 * DAY, "3d"),
+    (time_texts.format_past_time, -59, "just now"),
+    (time_texts.format_past_time, 5, "just now"),
+    (time_texts.format_past_time, -26 * MINUTE, "26 min ago"),
+    (time_texts.format_past_time, -61 * MINUTE, "1 hour ago"),
+    (time_texts.format_past_time, -11 * HOUR, "11 hours ago"),
+    (time_texts.format_past_time, -13 * HOUR, "yesterday, 23:00 UTC"),
+    (time_texts.format_past_time, -3 * DAY, "Wednesday, 12:00 UTC"),
+    (time_texts.format_past_time, -12 * DAY, "19 January"),
+    (time_texts.format_past_time, -60 * DAY, "2 December 2025"),
+    (time_texts.format_future_time, 90, "in 90 s"),
+    (time_texts.format_future_time, 26 * MINUTE, "in 26 min"),
+    (time_texts.format_future_time, 3 * HOUR, "in 3 hours"),
+    (time_texts.format_future_time, 4 * DAY, "on Wednesday, 12:00 UTC"),
+    (time_texts.format_future_time, 20 * DAY, "on 20 February"),
+    (time_texts.format_age, -119, "119s"),
+    (time_texts.format_age, -2 * MINUTE, "2m"),
+    (time_texts.format_age, -2 * HOUR, "2h"),
+    (time_texts.format_age, -3 * DAY, "3d"),
 )
 def test_times_are_relative_to_now(say, seconds, text):
     assert say(at(seconds).isoformat(), NOW) == text
@@ -312,4 +312,4 @@ def test_times_are_relative_to_now(say, seconds, text):
 
 @cases((0, "0 ms"), (0.0004, "0.4 ms"), (0.0123, "12 ms"), (1, "1.0 s"), (59.96, "60.0 s"), (300, "300 s"))
 def test_formats_durations(seconds, text):
-    assert texts.format_duration(seconds) == text
+    assert time_texts.format_duration(seconds) == text

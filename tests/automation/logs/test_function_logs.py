@@ -12,10 +12,11 @@ import pytest
 from automation.builds.logs import MAX_LINE_BYTES
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.logs import queries, sources
+from automation.logs import event_logs, queries, sources
+from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
-from automation.logs.sources import HOUR, MINUTE, SPAN, BucketLogStore
+from automation.logs.queries import FunctionLog, Query
+from automation.logs.stored_logs import HOUR, MINUTE, SPAN, BucketLogStore
 from kn_common.state_storage.system import REAL
 from tests.automation import factories
 from tests.automation.fakes import KNATIVE, START_EPOCH, Pods, raise_unavailable
@@ -239,11 +240,11 @@ async def test_search_deduplicates_and_respects_period(find, kept, pods):
 
 async def test_search_over_line_limit_is_incomplete(find, kept, monkeypatch):
     kept.put(ORDERS, [line(MINUTE - number * SECOND, f"order-42 {number}") for number in range(5)])
-    monkeypatch.setattr(queries, "MAX_LINES", 2)
+    monkeypatch.setattr(event_logs, "MAX_LINES", 2)
     assert await find() == ([("orders", "order-42 3"), ("orders", "order-42 4")], False)
 
 
 async def test_search_over_time_limit_is_incomplete(find, kept, pods):
     kept.put(ORDERS, [line(MINUTE, "order-42")])
-    pods.pods = lambda function: time.sleep(queries.SEARCH_TIMEOUT_SECONDS) or []
+    pods.pods = lambda function: time.sleep(event_logs.SEARCH_TIMEOUT_SECONDS) or []
     assert await find() == ([], False)

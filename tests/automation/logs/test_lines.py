@@ -4,7 +4,7 @@ import json
 import math
 
 from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
-from automation.runs.store import FailedInvocationParser, OpenEvents
+from automation.runs.compat import FailedInvocationParser, OpenEvents
 from tests.automation.factories import FUNCTION, NOW, at
 from tests.automation.tables import cases
 

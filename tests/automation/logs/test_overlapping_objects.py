@@ -1,7 +1,7 @@
 """Two collectors may store the same lines. Readers get each line once."""
 
 from automation.logs.lines import PodLine
-from automation.logs.sources import BucketLogStore
+from automation.logs.stored_logs import BucketLogStore
 from tests.automation.factories import FUNCTION
 from tests.automation.memory_stores import MemoryObjects
 

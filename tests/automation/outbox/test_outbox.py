@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import pytest
 
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import Kind
+from automation.events.outbox_events import Kind
 from automation.outbox import outbox
 from automation.outbox.cloudevents import source
-from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, retry_delay
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
 from tests.automation.factories import approving, dry, with_meta
 from tests.automation.outbox_harness import EmittingWorld

@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.events.configuration import RolloutPolicy
-from automation.events.model import Kind, Sender
+from automation.events.model import Sender
+from automation.events.outbox_events import Kind
 from automation.events.parser import parse
 from automation.events.types import TYPES
 from automation.functions.inputs import BuildAdmitted, EventInput, RolloutObserved

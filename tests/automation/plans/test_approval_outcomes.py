@@ -8,10 +8,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from automation.durable.journal import OpenRun
+from automation.durable.open_runs import OpenRun
 from automation.errors import ApprovalDenied, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
-from automation.events.model import Kind, Sender
+from automation.events.model import Sender
+from automation.events.outbox_events import Kind
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from automation.pending_plan_index import Query

@@ -7,11 +7,13 @@ from dataclasses import replace
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from automation import provenance
 from automation.errors import DependencyUnavailable
 from automation.events.scan_policy import Finding, Scan
 from automation.functions import serialization
 from automation.functions.state import ImageReuse
+from automation.provenance import chain as provenance_chain
+from automation.provenance import sbom, signatures, statements
+from automation.provenance import store as provenance_store
 from components.settings.scan import ScanSettings
 from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
@@ -73,15 +75,15 @@ async def test_chains_outlive_function(world):
 
 async def test_legacy_chain_has_gaps_and_search_is_limited(world):
     state = serialization.loads(serialization.dumps(factories.with_three_revisions()))
-    store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
-    chain = provenance.revision_chain(state, 3)
+    store = provenance_store.ProvenanceRecorder(world.archive, world.logs, world.settings)
+    chain = provenance_chain.revision_chain(state, 3)
     assert (chain["event"], chain["source"]["location"]) == (None, None)
     assert chain["image"]["uri"] == state.deployment.image
     for deployment in (
-        replace(state.deployment, number=number) for number in range(provenance.MAX_SEARCH_RESULTS + 1)
+        replace(state.deployment, number=number) for number in range(provenance_store.MAX_SEARCH_RESULTS + 1)
     ):
         store.after(factories.building(), replace(state, deployment=deployment), None)
-    assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_SEARCH_RESULTS
+    assert len(await world.evidence.by_digest(DIGEST)) == provenance_store.MAX_SEARCH_RESULTS
 
 
 async def test_statement_has_event_code_and_job(world):
@@ -103,7 +105,7 @@ async def test_statement_has_event_code_and_job(world):
 def test_layered_image_is_attested_as_derived():
     build = replace(factories.build(), digest=DIGEST)
     reuse = ImageReuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
-    definition = provenance.build_statement(factories.FUNCTION, build, settings(), reuse)["predicate"][
+    definition = statements.build_statement(factories.FUNCTION, build, settings(), reuse)["predicate"][
         "buildDefinition"
     ]
     assert definition["buildType"] == "https://build.notifi.network/code-layer/v1"
@@ -122,7 +124,7 @@ def pem(key):
 
 async def test_statement_is_signed_with_dsse(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
-    covered = provenance.pre_authentication_encoding
+    covered = signatures.pre_authentication_encoding
     example = b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
     assert covered("http://example.com/HelloWorld", b"hello world") == example
     (tmp_path / "key.pem").write_bytes(pem(key := ed25519.Ed25519PrivateKey.generate()))
@@ -143,7 +145,7 @@ async def test_bad_key_is_reported_without_blocking_rollout(text, make_world, tm
     assert STORE_FAILURE_MESSAGE in caplog.text
     remedy = "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…"
     with expect_error(remedy, DependencyUnavailable):
-        provenance.sign_statement(b"", tmp_path / "key.pem")
+        signatures.sign_statement(b"", tmp_path / "key.pem")
 
 
 SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
@@ -169,5 +171,5 @@ async def test_build_succeeds_without_valid_sbom(scan, log, world, caplog):
 
 def test_an_sbom_is_limited_in_size():
     with expect_error("exceeds 9437184 bytes", ValueError):
-        provenance.read_scanner_log(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
+        sbom.read_scanner_log(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

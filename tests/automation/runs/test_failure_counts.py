@@ -2,8 +2,9 @@
 
 import pytest
 
+from automation.runs.compat import sample_failures
 from automation.runs.record import FAILED, Entry, TriggeringEvent
-from automation.runs.store import RunStore, sample_failures
+from automation.runs.store import RunStore
 from tests.automation.factories import FUNCTION, at
 from tests.automation.memory_stores import MemoryObjects
 

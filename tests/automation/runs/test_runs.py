@@ -4,6 +4,14 @@ import pytest
 
 from automation.events.model import FunctionId
 from automation.logs.lines import MAX_LINES, parse_message
+from automation.runs.compat import (
+    MAX_EVENT_BYTES,
+    MAX_RECORDED_FAILURES,
+    MAX_SIMILAR_FAILURES,
+    FailedInvocationParser,
+    OpenEvents,
+    sample_failures,
+)
 from automation.runs.record import (
     FAILED,
     FAILURE_RESPONSE,
@@ -14,16 +22,7 @@ from automation.runs.record import (
     fold,
     user_frames,
 )
-from automation.runs.store import (
-    MAX_EVENT_BYTES,
-    MAX_RECORDED_FAILURES,
-    MAX_SIMILAR_FAILURES,
-    FailedInvocationParser,
-    OpenEvents,
-    Query,
-    RunStore,
-    sample_failures,
-)
+from automation.runs.store import Query, RunStore
 from tests.automation.factories import FUNCTION, at
 from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
 from tests.automation.memory_stores import MemoryObjects

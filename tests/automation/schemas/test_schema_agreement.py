@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from automation import schemas
 from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
+from automation.events.invocation_events import INVOCATION_RULES as CALLS
 from automation.events.parser import ACCEPTED_TYPES, parse
-from automation.events.parser import INVOCATION_RULES as CALLS
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from tests.automation.tables import cases
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from automation.source import build_context, monorepos
 from automation.source.code import in_memory
-from automation.source.language_versions import Toolchain
+from automation.source.dockerfile_parts import Toolchain
 
 TOOLS = Toolchain(base_image="base:1", run_image="run:1")
 PY, JS = "def handler(event): ...\n", "exports.handler = () => 1;\n"

@@ -17,8 +17,8 @@ from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.source import build_context, go, nodejs, python
 from automation.source.code import Code, Member
+from automation.source.dockerfile_parts import Toolchain
 from automation.source.image_layers import CodeLocation, NotReplaceable, find_code_layer
-from automation.source.language_versions import Toolchain
 from automation.source.languages import PYTHON, DetectedHandler
 from automation.source.limits import MAX_TEXT_BYTES, SourceLimits, problems
 from automation.source.nodejs_project import Packages

@@ -5,7 +5,7 @@ import subprocess
 from dataclasses import replace
 
 from automation.source import go
-from automation.source.language_versions import Toolchain
+from automation.source.dockerfile_parts import Toolchain
 from tests.automation.source.projects import code, context, in_order
 from tests.automation.tables import cases, expect_error
 

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from automation.builds import preparation
-from automation.source import handler_analysis, handler_files, languages
+from automation.source import handler_files, handler_signatures, languages, legacy_events
 from automation.source.languages import UnknownLanguage, detect
 from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
 from tests.automation.source.projects import JS, PY, code, context
@@ -268,14 +268,14 @@ def test_detects_web_application_without_handler(files, name):
 )
 def test_rejects_uncallable_handler(entry, text, problem):
     with expect_error(problem and f"{entry} …{problem}… `"):
-        handler_analysis.validate_signature(code({entry: text}), entry, "a.handler")
+        handler_signatures.validate_signature(code({entry: text}), entry, "a.handler")
 
 
 def test_wrappers_use_same_fallback_handlers():
     """Validation would reject a handler name that only a wrapper supports."""
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
-    assert handler_analysis.PYTHON_HANDLER_NAMES == FALLBACK_FUNCTIONS
-    assert f"const FALLBACKS = {list(handler_analysis.NODEJS_HANDLER_NAMES)};" in script
+    assert handler_signatures.PYTHON_HANDLER_NAMES == FALLBACK_FUNCTIONS
+    assert f"const FALLBACKS = {list(handler_signatures.NODEJS_HANDLER_NAMES)};" in script
 
 
 @cases(
@@ -302,7 +302,7 @@ def test_wrappers_use_same_fallback_handlers():
     ("a.go", "package a\n\nfunc handler(event Event) string { return event.source }", False),
 )
 def test_detects_handler_that_reads_envelope(entry, text, reads):
-    assert handler_analysis.reads_envelope(code({entry: text}), entry, "a.handler") is reads
+    assert legacy_events.reads_envelope(code({entry: text}), entry, "a.handler") is reads
 
 
 NEXT = '{"scripts": {"build": "next build", "start": "next start"}}'

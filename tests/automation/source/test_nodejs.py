@@ -4,8 +4,8 @@ import json
 import re
 from dataclasses import replace
 
-from automation.source import nodejs, nodejs_project
-from automation.source.language_versions import Toolchain
+from automation.source import nodejs, typescript
+from automation.source.dockerfile_parts import Toolchain
 from automation.source.languages import detect
 from tests.automation.source.projects import JS, code, context, in_order
 from tests.automation.tables import cases, expect_error
@@ -315,7 +315,7 @@ def test_unsupported_typescript_uses_build_stage(line, others):
 
 @cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
 def test_compiles_typescript_for_older_node(image, plain):
-    assert nodejs_project.runs_without_compiling(code(SOURCE), "src/index.ts", image) is plain
+    assert typescript.runs_without_compiling(code(SOURCE), "src/index.ts", image) is plain
 
 
 @cases(True, False)

@@ -3,8 +3,8 @@
 import re
 
 from automation.source import python
+from automation.source.dockerfile_parts import Toolchain
 from automation.source.handler_files import InvalidManifest
-from automation.source.language_versions import Toolchain
 from tests.automation.source.projects import code
 from tests.automation.tables import cases, expect_error
 

@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from automation.builds import preparation
+from automation.builds import wrappers
 from automation.source import build_context, monorepos
 from automation.source.code import in_memory
-from automation.source.language_versions import Toolchain
+from automation.source.dockerfile_parts import Toolchain
 from local.emulator import installed_languages
 from local.emulator.builder.base_images import programs_image
 from tests.emulator.builder.conftest import BASE, REPO
@@ -45,7 +45,7 @@ def assemble(builder, files, **tools):
     detected = build_context.detect(monorepos.files_under(code, folder))
     language = detected.language.name
     images = {"base_image": base_image(builder, language), "run_image": installed_languages.GO_RUN_IMAGE}
-    wrapper = preparation.read_wrapper(REPO / "runtimes" / language / "wrapper")
+    wrapper = wrappers.read_wrapper(REPO / "runtimes" / language / "wrapper")
     runtime = build_context.Runtime(wrapper=wrapper, tools=Toolchain(**images, **tools))
     return build_context.assemble(code, runtime, detected, folder=folder)
 

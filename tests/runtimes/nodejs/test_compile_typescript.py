@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from automation.source.nodejs_project import COMPILER, TYPESCRIPT_COMPILER
+from automation.source.typescript import COMPILER, TYPESCRIPT_COMPILER
 from tests.runtimes.conftest import npm
 from tests.runtimes.process import environment
 from tests.runtimes.toolchains import add_wrapper, write

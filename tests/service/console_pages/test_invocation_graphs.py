@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from automation.adapters import observability as adapter
+from automation.adapters import prometheus as adapter_prometheus
 from automation.calls import statistics
 from components.settings.functions import FunctionSettings
 from tests.service.console_helpers import HOSTILE, assert_shows, page_text
@@ -44,7 +44,7 @@ def prometheus(other_program):
 
 @pytest.fixture
 async def client(prometheus, make):
-    calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=120)
+    calls = adapter_prometheus.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=120)
     settings = {"functions": FunctionSettings(prometheus_uri=prometheus.url)}
     world = make(console=True, settings=settings, parts={"calls": calls})
     await world.send(world.build_start())

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.builds.history import BuildQueries
+from automation.builds.queries import BuildQueries
 from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
 from service.rate_limits import Rate

@@ -8,7 +8,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.outbox.outbox import EventRejected
+from automation.outbox.sinks import EventRejected
 from service.rate_limits import Rate
 from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.conftest import DIGEST

@@ -16,8 +16,9 @@ from starlette.applications import Starlette
 from automation.background.drift_checker import OUTCOMES
 from automation.durable.runs import DurableMetrics
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
+from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS
+from automation.events.parser import ACCEPTED_TYPES
 from automation.outbox.outbox import OutboxStats
 from automation.periodic_tasks import PeriodicTask
 from service.app import AppSettings, create_app

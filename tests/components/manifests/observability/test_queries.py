@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from automation.adapters import observability
+from automation.adapters import prometheus
 from components.manifests.observability import objectives
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.prometheus_rules import alerts, groups
@@ -101,7 +101,7 @@ def test_recording_rule_counts_all_invocations(promtool, instances, number):
 
 def test_console_hourly_query_counts_invocations_once(promtool):
     """Two consecutive hours, with one long-lived instance and one that serves five invocations."""
-    query = observability.day_query(SCOPE.namespace)
+    query = prometheus.day_query(SCOPE.namespace)
     hours = [(query, minute, {f"{{{CALLS}}}": number}) for minute, number in ((60, 60), (120, 65))]
     promtool([objectives.calls_rule(SCOPE)], promtool_case(calls("0+1x120", "_x70 5 5 stale"), *hours))
 
@@ -124,7 +124,7 @@ def test_console_query_reports_per_minute_stats(promtool):
     idle = {"calls": 0, "errors": 0, "instances": 1}
     minutes = {4: idle, 5: {"calls": 20, "errors": 5, "instances": 2, "median": 0.75, "slow": 0.975}, 7: idle}
     input_series = {f'knative_lambda_function_{name},{OURS},function="f"}}': series[name] for name in series}
-    query = observability.history_query(SCOPE.namespace, "f")
+    query = prometheus.history_query(SCOPE.namespace, "f")
     asked = [(query, at, {f'{{series="{key}"}}': told[key] for key in told}) for at, told in minutes.items()]
     promtool([objectives.calls_rule(SCOPE)], promtool_case(input_series, *asked, interval="15s"))
 

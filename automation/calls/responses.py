@@ -1,0 +1,196 @@
+"""Converts the responses of functions and gateways to events and run entries."""
+
+import datetime
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from automation.errors import DependencyUnavailable
+from automation.events.encoding import to_binary_headers
+from automation.events.model import Invocation, ResponseEvent
+from automation.events.outbox_events import derive_event_id
+from automation.events.types import TYPE_PREFIX
+from automation.functions.state import FunctionState
+from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
+
+MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
+"""Maximum size of a response. It bounds the memory that concurrent invocations use."""
+MIN_ERROR_STATUS: Final = 400
+"""Lowest response status that indicates a failed invocation."""
+_GATEWAY_ERRORS: Final = frozenset({502, 503})
+"""Statuses that come from a gateway, the activator or queue-proxy, unless the response is an event."""
+_RETRYABLE_STATUSES: Final = frozenset({408, 425, 429})
+"""Statuses of temporary rejections. The same request may succeed later."""
+_FORWARDED_HEADERS: Final = frozenset({"content-type", "retry-after"})
+
+
+@dataclass(frozen=True, kw_only=True)
+class FunctionResponse:
+    """HTTP response of a function."""
+
+    status: int
+    headers: Mapping[str, str]
+    """Names in lower case."""
+    body: bytes
+
+
+class ResponseWithheld(Exception):
+    """A function's response is not forwarded. The message says why."""
+
+
+class InvocationInterrupted(Exception):
+    """The function may have run but did not respond. The message has any known details."""
+
+
+def raise_for_gateway_error(name: str, response: FunctionResponse) -> None:
+    """Raise InvocationInterrupted or DependencyUnavailable if the response is from a gateway."""
+    if response.status not in _GATEWAY_ERRORS or "ce-type" in response.headers:
+        return
+    if _was_reached(response):
+        raise InvocationInterrupted(
+            f"the function's response was interrupted: the gateway returned {response.status}"
+        )
+    raise DependencyUnavailable(f"{name} could not be reached: the gateway returned {response.status}")
+
+
+def _was_reached(response: FunctionResponse) -> bool:
+    """Return whether the request may have reached the function, from the proxy's error text.
+
+    queue-proxy returns 502 with Go's error. Envoy-based gateways return 503 with the reset reason.
+    """
+    if response.status == 502:
+        return b"connection refused" not in response.body
+    return b"connection termination" in response.body or b"remote reset" in response.body
+
+
+def has_no_revision(response: FunctionResponse, state: FunctionState) -> bool:
+    """Return whether a 404 comes from the gateway because no revision is ready.
+
+    Responses from the runtime wrappers always have an event type.
+    """
+    has_wrapper = state.deployment is not None and bool(state.deployment.content_hash)
+    return has_wrapper and response.status == 404 and "ce-type" not in response.headers
+
+
+def response_as_event(
+    invocation: Invocation,
+    name: str,
+    status: int,
+    headers: Mapping[str, str],
+    body: bytes,
+    now: datetime.datetime,
+) -> ResponseEvent:
+    """Return a function's response as an event. Header names are in lower case.
+
+    `name` is the function's Kubernetes name. Prebuilt images may respond without an event.
+    """
+    forwarded = {
+        key: value for key, value in headers.items() if key.startswith("ce-") or key in _FORWARDED_HEADERS
+    }
+    if "ce-type" in forwarded:
+        return ResponseEvent(status=status, headers=forwarded, body=body)
+    result = {"statusCode": status, "body": _decode_body(body)}
+    if status < 300:
+        return response_event(invocation, name, status, {"result": result}, now)
+    error = {
+        "code": "TIMEOUT_ERROR" if status == 504 else "RUNTIME_ERROR",
+        "message": f"the function returned {status}",
+        "retryable": status >= 500 or status in _RETRYABLE_STATUSES,
+    }
+    return response_event(invocation, name, status, {"error": error, "result": result}, now)
+
+
+def withheld_error(invocation: Invocation, name: str, reason: str, now: datetime.datetime) -> ResponseEvent:
+    """Return the error event for a response that is not forwarded although the function ran."""
+    error = {"code": "SYSTEM_ERROR", "message": reason, "retryable": False}
+    return response_event(invocation, name, 500, {"error": error}, now)
+
+
+def interrupted_error(
+    invocation: Invocation, name: str, reason: str, now: datetime.datetime
+) -> ResponseEvent:
+    """Return the error event for an invocation during which the function exited."""
+    return response_event(
+        invocation,
+        name,
+        500,
+        {"error": {"code": "RUNTIME_ERROR", "message": reason, "retryable": False}},
+        now,
+    )
+
+
+def timeout_error(
+    invocation: Invocation, name: str, seconds: float, now: datetime.datetime, detail: str = ""
+) -> ResponseEvent:
+    """Return the error event for a timeout. `seconds` is 0 if the deadline had already passed."""
+    message = (
+        f"the function did not respond within {seconds:.3g} s{detail}"
+        if seconds
+        else "deadlineAt passed before the function could be invoked"
+    )
+    error = {"code": "TIMEOUT_ERROR", "message": message, "retryable": seconds > 0}
+    return response_event(invocation, name, 504, {"error": error}, now)
+
+
+def response_json(response: ResponseEvent) -> dict[str, Any]:
+    """Return the content of a response as a JSON object."""
+    content = _decode_body(response.body)
+    return content if isinstance(content, dict) else {"result": content}
+
+
+def as_entry(invocation: Invocation, response: ResponseEvent, now: datetime.datetime) -> Entry:
+    """Return the run entry for a response. The function's log may add details, unless it crashed."""
+    failed = response.status >= MIN_ERROR_STATUS
+    error = response_json(response).get("error") if failed else None
+    error_fields = error if isinstance(error, dict) else {}
+    return Entry(
+        kind=FAILURE_RESPONSE if failed else SUCCEEDED,
+        function=invocation.function,
+        event=TriggeringEvent(
+            id=invocation.meta.id, source=invocation.meta.source, type=invocation.meta.type
+        ),
+        at=now,
+        code=str(error_fields.get("code", "")),
+        message=str(error_fields.get("message", ""))
+        or (f"the function returned {response.status}" if failed else ""),
+        correlation_id=invocation.correlation_id,
+        by=invocation.meta.sender.name if invocation.meta.sender else "",
+    )
+
+
+def response_event(
+    invocation: Invocation, name: str, status: int, data: Mapping[str, Any], now: datetime.datetime
+) -> ResponseEvent:
+    """Return a response event on the function's behalf: success, timeout or error, by its status."""
+    kind = "success" if status < 300 else "timeout" if status == 504 else "error"
+    attributes = {
+        "id": derive_event_id(
+            str(invocation.function), invocation.meta.source, invocation.meta.id, f"{kind} {now.isoformat()}"
+        ),
+        "type": f"{TYPE_PREFIX}response.{kind}",
+        "source": f"io.knative.lambda/{name}",
+        "subject": name,
+        "time": now.isoformat(),
+        "correlationid": invocation.correlation_id,
+        "causationid": invocation.meta.id,
+        **invocation.chain,
+    }
+    ids = {
+        "functionName": name,
+        "invocationId": invocation.invocation_id,
+        "correlationId": invocation.correlation_id,
+    }
+    return ResponseEvent(
+        status=status,
+        headers={"content-type": "application/json", **to_binary_headers(attributes)},
+        body=json.dumps({**ids, **data}, ensure_ascii=False).encode("utf-8", "backslashreplace"),
+    )
+
+
+def _decode_body(body: bytes) -> Any:
+    """Decode a body as JSON, or as text if it is not JSON."""
+    try:
+        return json.loads(body) if body else None
+    except (ValueError, RecursionError):
+        return body.decode("utf-8", "replace")

@@ -1,0 +1,148 @@
+"""The reason of a dead letter, and its more specific cause, from the receiver's last response.
+
+Functions and the control plane name the error in their responses. For other receivers, only the HTTP status
+is known. A cause is computed on each read and never stored.
+"""
+
+import base64
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from components.manifests.broker import RETRIES
+
+RETRIES_EXHAUSTED: Final = "retry_exhausted"
+REJECTED: Final = "rejected"
+UNDELIVERED: Final = "undelivered"
+REASONS: Final = (RETRIES_EXHAUSTED, REJECTED, UNDELIVERED)
+"""Dead-letter reasons: all retries failed, the receiver rejected it permanently, or unknown."""
+
+_RABBITMQ_REASONS: Final[Mapping[str, str]] = {
+    "rejected": UNDELIVERED,
+    "delivery_limit": "delivery_limit",
+    "expired": "expired",
+}
+"""Maps the reasons of RabbitMQ's own dead-lettering (`x-death`).
+
+A RabbitmqSource rejects the events that the Broker did not accept.
+"""
+
+SUBSCRIBER_DOWN: Final = "subscriber_down"
+TIMEOUT: Final = "timeout"
+DEPENDENCY: Final = "dependency_error"
+QUEUE_FULL: Final = "queue_full"
+CONFLICT: Final = "conflict"
+SYSTEM: Final = "system_error"
+VALIDATION: Final = "validation_error"
+RUNTIME: Final = "runtime_error"
+DENIED: Final = "access_denied"
+NOT_FOUND: Final = "not_found"
+OUTDATED: Final = "plan_outdated"
+REFUSED: Final = "refused"
+UNKNOWN: Final = "unknown"
+
+_CAUSE_BY_STATUS: Final[Mapping[int, str]] = {
+    400: VALIDATION,
+    401: DENIED,
+    403: DENIED,
+    404: NOT_FOUND,
+    408: TIMEOUT,
+    409: CONFLICT,
+    412: OUTDATED,
+    413: VALIDATION,
+    415: VALIDATION,
+    422: VALIDATION,
+    424: DEPENDENCY,
+    429: QUEUE_FULL,
+    502: SUBSCRIBER_DOWN,
+    503: DEPENDENCY,
+    504: TIMEOUT,
+}
+
+_CAUSE_BY_ERROR_CODE: Final[Mapping[str, str]] = {
+    "VALIDATION_ERROR": VALIDATION,
+    "RUNTIME_ERROR": RUNTIME,
+    "TIMEOUT_ERROR": TIMEOUT,
+    "TRANSIENT_ERROR": DEPENDENCY,
+    "SYSTEM_ERROR": SYSTEM,
+    "not_found": NOT_FOUND,
+}
+"""Causes by a function's `error.code`, or by the control plane's `error_type` if the status is ambiguous."""
+_RETRYABLE_STATUSES: Final = frozenset((404, 408, 409, 429))
+MAX_ERROR_DATA_BYTES: Final = 768
+"""Number of response bytes to store. This is 1024 characters in base64, as in Knative."""
+_STATUS: Final = re.compile(r"-?[0-9]{1,9}")
+_ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
+"""Quotes inside JSON strings are escaped, so no sender-controlled string can match."""
+
+
+def is_retryable_status(status: int) -> bool:
+    """Return whether a retry may succeed, by Knative's rules (kncloudevents, SelectiveRetry).
+
+    A status below 200 means no response.
+    """
+    return status < 200 or status >= 500 or status in _RETRYABLE_STATUSES
+
+
+def reason_of(headers: Mapping[str, Any]) -> str:
+    """Return a dead letter's stored reason, or else the one derived from RabbitMQ's `x-death`."""
+    stored_reason = headers.get("x-death-reason")
+    if isinstance(stored_reason, str):
+        return stored_reason
+    # An earlier `x-death` entry may only come from a forwarding queue.
+    return _RABBITMQ_REASONS.get(str(last_death(headers).get("reason")), UNDELIVERED)
+
+
+def reason_of_failure(attributes: Mapping[str, str]) -> str:
+    """Return one of REASONS, from the HTTP status of an event's last delivery."""
+    code = attributes.get("knativeerrorcode", "")
+    if not _STATUS.fullmatch(code):
+        return UNDELIVERED
+    return RETRIES_EXHAUSTED if is_retryable_status(int(code)) else REJECTED
+
+
+def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the latest `x-death` entry. Empty if RabbitMQ never dead-lettered the message."""
+    deaths = headers.get("x-death")
+    last = deaths[0] if isinstance(deaths, list) and deaths else None
+    return last if isinstance(last, dict) else {}
+
+
+def cause_of(attributes: Mapping[str, str]) -> str:
+    """Return the cause from an event's delivery failure attributes."""
+    if cause := _cause_in_response(attributes.get("knativeerrordata", "")):
+        return cause
+    code = attributes.get("knativeerrorcode", "")
+    if not _STATUS.fullmatch(code):
+        return UNKNOWN
+    status = int(code)
+    if status < 100:
+        return SUBSCRIBER_DOWN
+    return _CAUSE_BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
+
+
+def is_overflow(cause: str, retries: object) -> bool:
+    """Return whether a dead letter found its backlog full. A receiver's own 429 comes after all retries."""
+    return cause == QUEUE_FULL and isinstance(retries, int) and retries < RETRIES
+
+
+def status_with_cause(status: int, response: bytes) -> int:
+    """Return a status from which `cause_of` derives the cause that a function's response names.
+
+    eventing-rabbitmq's dispatcher stores only the status of a failed delivery. Functions use 500 for several
+    causes.
+    """
+    return 503 if status == 500 and _find_cause(response[:MAX_ERROR_DATA_BYTES]) == DEPENDENCY else status
+
+
+def _cause_in_response(encoded: str) -> str:
+    """Return the cause that a response names, or "". Knative stores only the start of a response."""
+    try:
+        return _find_cause(base64.b64decode(encoded))
+    except ValueError:
+        return ""
+
+
+def _find_cause(response: bytes) -> str:
+    match = _ERROR.search(response)
+    return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""

@@ -1,0 +1,137 @@
+"""Selects dead letters by the filter and the age limits in a request.
+
+  filter   `category=transient,type=network.notifi.lambda.build.start`: all conditions must match
+  maxAge   `24h`, `30m`, `90s`, `7d`: maximum age
+  minAge   minimum age, in the same format
+
+Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
+which may name a stage), id (the event ID) and letter (the dead letter's ID). A value that ends in `*`
+matches a prefix.
+"""
+
+import datetime
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from automation.dead_letters.views import CATEGORIES, CAUSES, DeadLetterInfo
+from automation.errors import InvalidEvent
+from components import stages
+
+MAX_COUNT: Final = 1000
+"""Maximum number of dead letters that one request may list, replay or purge."""
+
+_FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], str]]] = {
+    "category": lambda kept: kept.category,
+    "reason": lambda kept: kept.reason,
+    "cause": lambda kept: kept.cause,
+    "type": lambda kept: kept.attributes.get("type", ""),
+    "source": lambda kept: kept.attributes.get("source", ""),
+    "third_party": lambda kept: kept.third_party,
+    "tenant": lambda kept: kept.owner,
+    "id": lambda kept: kept.attributes.get("id", ""),
+    "letter": lambda kept: kept.id,
+}
+_ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
+"""Allowed values of some keys, so that a typo is an error instead of an empty result."""
+_ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
+_UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+_AGE: Final = re.compile(r"(\d{1,7})([smhd])")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Query:
+    """Conditions for dead letters, and their maximum number."""
+
+    wanted: Mapping[str, str] = field(default_factory=dict)
+    """Required values by key. All of them must match."""
+    tenant: str = ""
+    """The required owner. Empty means any."""
+    max_age_seconds: float | None = None
+    min_age_seconds: float = 0.0
+    count: int = 10
+    """Maximum number of dead letters."""
+
+    def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
+        """Return whether a dead letter matches."""
+        if not stages.includes(self.tenant, info.owner):
+            return False
+        age = info.age_seconds(now)
+        if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
+            return False
+        return all(_matches_pattern(_FILTER_KEYS[key](info), value) for key, value in self.wanted.items())
+
+
+def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
+    """Parse the query in a request's fields. Raises InvalidEvent, listing all problems.
+
+    `count` is the default number of dead letters. `also` names further allowed fields.
+    """
+    problems = [
+        f"{name}: unknown field; allowed: {', '.join(sorted({*_FIELDS, *also}))}"
+        for name in fields
+        if name not in _FIELDS and name not in also
+    ]
+    query = Query(
+        wanted=_parse_filter(fields.get("filter", ""), problems),
+        max_age_seconds=_parse_age("maxAge", fields, problems),
+        min_age_seconds=_parse_age("minAge", fields, problems) or 0.0,
+        count=_parse_count(fields.get("count", count), problems),
+    )
+    if problems:
+        raise InvalidEvent("invalid dead-letter request", details=tuple(problems))
+    return query
+
+
+_FIELDS: Final = ("filter", "maxAge", "minAge", "count")
+
+
+def _matches_pattern(value: str, pattern: str) -> bool:
+    return value.startswith(pattern[:-1]) if pattern.endswith("*") else value == pattern
+
+
+def _parse_filter(text: Any, problems: list[str]) -> dict[str, str]:
+    if not isinstance(text, str):
+        problems.append("filter: must be a string of comma-separated key=value pairs")
+        return {}
+    conditions: dict[str, str] = {}
+    for part in filter(None, (part.strip() for part in text.split(","))):
+        key, sign, value = part.partition("=")
+        key = _ALIASES.get(key, key)
+        if not sign or key not in _FILTER_KEYS:
+            problems.append(
+                f"filter: {part[:80]!a} is not allowed; allowed: key=value with one of the keys "
+                f"{', '.join(_FILTER_KEYS)}"
+            )
+        elif key in _ALLOWED_VALUES and not any(
+            _matches_pattern(allowed, value) for allowed in _ALLOWED_VALUES[key]
+        ):
+            problems.append(
+                f"filter: {key} {value[:80]!a} is not allowed; allowed: {', '.join(_ALLOWED_VALUES[key])}"
+            )
+        else:
+            conditions[key] = value
+    return conditions
+
+
+def _parse_age(name: str, fields: Mapping[str, Any], problems: list[str]) -> float | None:
+    text = fields.get(name)
+    if text is None or text == "":
+        return None
+    match = _AGE.fullmatch(text) if isinstance(text, str) else None
+    if match is None:
+        problems.append(
+            f"{name}: {str(text)[:80]!a} is not allowed; allowed: a number followed by s, m, h or d, such "
+            "as 24h"
+        )
+        return None
+    return float(int(match[1]) * _UNITS[match[2]])
+
+
+def _parse_count(value: Any, problems: list[str]) -> int:
+    text = str(value)
+    if isinstance(value, bool) or not re.fullmatch(r"[0-9]{1,6}", text) or not 1 <= int(text) <= MAX_COUNT:
+        problems.append(f"count: {text[:80]!a} is not allowed; allowed: 1 to {MAX_COUNT}")
+        return 1
+    return int(text)

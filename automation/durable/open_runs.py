@@ -1,0 +1,106 @@
+"""Index of the durable runs that have not ended, for limits, plans and deletions.
+
+durable/open/{tenant}/{function}/{revision}/{run}   empty
+durable/asking/{tenant}/{function}/{run}            empty: it is suspended and waits for a callback
+"""
+
+from collections import Counter
+from collections.abc import Mapping
+from itertools import islice
+from typing import Final, NamedTuple
+
+from automation.errors import Saturated
+from automation.events.model import FunctionId
+from automation.listings import first_keys_per_folder, tenant_prefixes
+from automation.ports import ObjectStore
+from components.naming import DURABLE_RUNS
+from components.settings.approval_rules import MAX_RUNS
+from kn_common.state_storage.system import REAL, System
+
+_JSON: Final = "application/json"
+
+OPEN: Final = DURABLE_RUNS + "open/"
+ASKING: Final = DURABLE_RUNS + "asking/"
+MAX_OPEN_RUNS: Final = MAX_RUNS
+"""Maximum number of open runs of one function."""
+COUNT_CACHE_SECONDS: Final = 5.0
+"""How long a count is cached."""
+
+
+class OpenRun(NamedTuple):
+    """A run that has not ended."""
+
+    revision: int
+    run: str
+
+
+class OpenRuns:
+    """The index of open runs. Thread-safe. Methods raise DependencyUnavailable."""
+
+    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
+        self._system = system
+        self._objects = objects
+        self._counts: dict[FunctionId, tuple[float, int]] = {}
+
+    def add(self, function: FunctionId, open_run: OpenRun) -> None:
+        """Add a run that has started."""
+        self._objects.put(_open_key(function, open_run), b"", "application/json")
+        if function in self._counts:
+            at, count = self._counts[function]
+            self._counts[function] = at, count + 1
+
+    def remove(self, function: FunctionId, open_run: OpenRun) -> None:
+        """Remove a run that has ended."""
+        self._objects.delete(_open_key(function, open_run))
+
+    def list_for(self, function: FunctionId) -> list[OpenRun]:
+        """Return the open runs of a function, at most MAX_OPEN_RUNS."""
+        keys = islice(self._objects.keys(_open_folder(function)), MAX_OPEN_RUNS)
+        parts = (key.removeprefix(_open_folder(function)).split("/") for key in keys)
+        return [OpenRun(int(revision), run) for revision, run in parts]
+
+    def set_awaiting_callback(self, function: FunctionId, run: str, *, asks: bool) -> None:
+        """Record whether a run waits for a callback."""
+        if asks:
+            self._objects.put(f"{ASKING}{function}/{run}", b"", _JSON)
+        else:
+            self._objects.delete(f"{ASKING}{function}/{run}")
+
+    def awaiting_callback(self, scope: FunctionId | str, limit: int) -> dict[FunctionId, list[str]]:
+        """Return up to `limit` runs that wait for a callback, of one function or of each in a scope."""
+        runs: dict[FunctionId, list[str]] = {}
+        for prefix in tenant_prefixes(ASKING, scope) if isinstance(scope, str) else [f"{ASKING}{scope}/"]:
+            for key in first_keys_per_folder(self._objects, prefix, limit):
+                tenant, name, run = key.removeprefix(ASKING).split("/")
+                runs.setdefault(FunctionId(tenant, name), []).append(run)
+        return runs
+
+    def counts(self, function: FunctionId) -> Mapping[int, int]:
+        """Return the number of open runs by revision."""
+        return Counter(open_run.revision for open_run in self.list_for(function))
+
+    def revisions(self, function: FunctionId) -> frozenset[int]:
+        """Return the revisions that have open runs. Costs one request per revision."""
+        folder, numbers, after = _open_folder(function), set[int](), ""
+        while key := next(self._objects.keys(folder, after), None):
+            number = key.removeprefix(folder).partition("/")[0]
+            numbers.add(int(number))
+            after = f"{folder}{number}/~"  # sorts after all of its run IDs
+        return frozenset(numbers)
+
+    def require_capacity(self, function: FunctionId) -> None:
+        """Raise Saturated if a function has reached its limit of open runs."""
+        at, count = self._counts.get(function, (0.0, 0))
+        if self._system.monotonic() - at > COUNT_CACHE_SECONDS:
+            count = len(self.list_for(function))
+            self._counts[function] = self._system.monotonic(), count
+        if count >= MAX_OPEN_RUNS:
+            raise Saturated(f"{function} has {MAX_OPEN_RUNS} unfinished runs, which is the limit")
+
+
+def _open_folder(function: FunctionId) -> str:
+    return f"{OPEN}{function.third_party_id}/{function.parser_id}/"
+
+
+def _open_key(function: FunctionId, open_run: OpenRun) -> str:
+    return f"{_open_folder(function)}{open_run.revision}/{open_run.run}"

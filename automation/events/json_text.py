@@ -1,0 +1,32 @@
+"""JSON text that is passed on without being parsed, because it may be large."""
+
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+
+class JsonText(bytes):
+    """A JSON value as text, in UTF-8."""
+
+
+EMPTY_LIST: Final = JsonText(b"[]")
+
+
+def to_json_text(value: Any) -> JsonText:
+    """Return a value as compact text."""
+    return JsonText(json.dumps(value, separators=(",", ":")).encode())
+
+
+def to_unescaped_json_text(value: Any) -> JsonText:
+    """Like `to_json_text`, but keep non-ASCII characters, whose escapes would triple a large payload."""
+    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return JsonText(text.encode("utf-8", "backslashreplace"))  # An unpaired surrogate gets its JSON escape.
+
+
+def encode(document: Mapping[str, Any]) -> JsonText:
+    """Serialize an object as compact JSON. Members that are JsonText are inserted unchanged."""
+    members = (
+        to_json_text(name) + b":" + (value if isinstance(value, JsonText) else to_json_text(value))
+        for name, value in document.items()
+    )
+    return JsonText(b"{" + b",".join(members) + b"}")

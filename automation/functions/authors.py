@@ -1,0 +1,71 @@
+"""Tracks who requested a deployment and why. The rollout may happen later, after the image is built."""
+
+from dataclasses import replace
+from typing import Final
+
+from automation.events.model import (
+    BuildComplete,
+    BuildStart,
+    Commit,
+    FunctionDeploy,
+)
+from automation.functions.inputs import EventInput
+from automation.functions.state import (
+    Author,
+    FunctionState,
+)
+
+MAX_REASON_CHARACTERS: Final = 256
+"""Maximum recorded length of a sender's reason."""
+
+
+def with_author(before: FunctionState, state: FunctionState, request: EventInput | None) -> FunctionState:
+    """Return the state with the author of the deployment or build that a request or replay test caused."""
+    authors: dict[int | str, Author] = {
+        author.revision or author.build_id: author for author in before.authors
+    }
+    build, deployment = state.build, state.deployment
+    previous_build_id = before.build.build_id if before.build else ""
+    if request and build and build.build_id != previous_build_id:
+        authors[build.build_id] = _author(request, authors.get(previous_build_id), build_id=build.build_id)
+    if deployment and (before.deployment is None or deployment.number != before.deployment.number):
+        requester = authors.pop(deployment.build_id, None)
+        if state.replay_test and state.replay_test.revision == deployment.number:
+            approver = _author(request).approver if request else ""
+            requester = state.replay_test.author and replace(
+                state.replay_test.author, approver=approver or state.replay_test.author.approver
+            )
+        elif request:
+            requester = requester if isinstance(request.event, BuildComplete) else _author(request)
+        if requester:
+            authors[deployment.number] = replace(requester, revision=deployment.number)
+    live_keys: set[int | str] = {earlier.number for earlier in state.previous}
+    live_keys |= {deployment.number} if deployment else set()
+    live_keys |= {build.build_id} if build else set()
+    retained = tuple(
+        author for key, author in authors.items() if key in live_keys and (author.name or author.commit)
+    )
+    return state if retained == state.authors else replace(state, authors=retained)
+
+
+def author_of(state: FunctionState, request: EventInput) -> Author | None:
+    """Return who requested the deployment that a request leads to."""
+    if not isinstance(request.event, BuildComplete):
+        return _author(request)
+    return next(
+        (author for author in state.authors if state.build and author.build_id == state.build.build_id), None
+    )
+
+
+def _author(request: EventInput, before: Author | None = None, build_id: str = "") -> Author:
+    """Return the author of a request. A build retry inherits the commit of the previous build."""
+    event = request.event
+    sender = event.meta.sender.name if event.meta.sender else ""
+    is_retry = isinstance(event, BuildStart) and event.retry
+    commit: Commit | None = event.commit if isinstance(event, FunctionDeploy) else None
+    return Author(
+        build_id=build_id,
+        name=request.requested_by or sender,
+        approver=sender if request.requested_by else "",
+        commit=before.commit if is_retry and before else commit,
+    )

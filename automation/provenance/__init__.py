@@ -1,0 +1,1 @@
+"""Provenance of revisions: the chain of event, code, Job and update, attestations and SBOMs."""

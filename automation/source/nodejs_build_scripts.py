@@ -1,0 +1,185 @@
+"""Finds the handler file that a JavaScript project's build script generates."""
+
+import posixpath
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from automation.source.code import Code
+from automation.source.handler_files import (
+    DEFAULT_HANDLER,
+    SCRIPTS,
+    TYPESCRIPT,
+    defines,
+    package_main,
+    read_package_json,
+    resolve_script,
+)
+from automation.source.nodejs_project import DEPENDENCY_GROUPS, LOCKS
+from automation.source.typescript import IMPORT
+
+_BUILD: Final = "build"
+_BUILD_SCRIPT_NAME: Final = re.compile(r"build|compile|transpile|bundle|tsc|dist|prepack|prepare|prepublish")
+"""Name prefixes of scripts that generate a project's files."""
+_COMPILER_COMMAND: Final = re.compile(
+    r"(?:^|[&;|]|\bnpx)\s*(?:tsc|tsup|tsdown|esbuild|swc|babel|rollup|webpack|ncc|unbuild|vite build)\b"
+)
+_NO_OUTPUT_FLAGS: Final = re.compile(r"\s(?:-w|--watch|--noEmit)\b")
+"""Compiler options that never exit or write no output."""
+_RUN_SCRIPT_NAME: Final = re.compile(r"(?:pre|post)?(?:start|dev|serve|test|watch)")
+_PLAIN_TSC: Final = re.compile(r"(?:(?:rm|rimraf)\s[^&;|]*&&\s*)?tsc\s*")
+_OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
+
+
+def generated_entry(code: Mapping[str, bytes], handler: str = "") -> str:
+    """Return the handler file that the project's build script generates, or "" if there is none.
+
+    That is `main` of package.json, or a configured handler's module in a folder that does not exist yet.
+    """
+    if not has_build(code):
+        return ""
+    module = handler.rpartition(".")[0]
+    path = (module if "/" in module else module.replace(".", "/")) or package_main(code)
+    top, _, inner = path.partition("/")
+    # If the configured handler's folder exists, the handler name is wrong.
+    is_wrong = module and (not inner or any(file.startswith(f"{top}/") for file in code))
+    if (
+        not path
+        or is_wrong
+        or path.startswith("../")
+        or resolve_script(code, path)
+        or _tsc_writes_elsewhere(code, path)
+    ):
+        return ""
+    return path if path.endswith(SCRIPTS) else f"{path}.js"
+
+
+def is_library(code: Code, path: str, entry: str) -> bool:
+    """Return whether the generated main file has no handler, according to its source.
+
+    It neither defines one nor re-exports the entry file's.
+    """
+    stem = posixpath.splitext(path.partition("/")[2])[0]
+    sources = [
+        path for candidate in (stem, f"src/{stem}") if stem and (path := resolve_script(code, candidate))
+    ]
+    reexport = re.compile(
+        rf"""/{re.escape(posixpath.splitext(posixpath.basename(entry))[0])}(?:\.\w+)?['"]"""
+    )
+    return bool(sources) and not any(
+        defines(code, candidate, DEFAULT_HANDLER) or reexport.search(code.text(candidate))
+        for candidate in sources
+    )
+
+
+def imports_build_output(code: Mapping[str, bytes], entry: str) -> bool:
+    """Return whether a JavaScript entry file imports the output of the build script.
+
+    That is the project's main file, or a file in a folder that does not exist yet.
+    """
+    if entry.endswith(TYPESCRIPT) or not has_build(code):
+        return False
+    text, folder = code[entry].decode("utf-8", "replace"), posixpath.dirname(entry)
+    names = (match[3] for match in IMPORT.finditer(text) if match[3].startswith("."))
+    paths = {posixpath.normpath(posixpath.join(folder, name)) for name in names}
+    top_level = {"..", *(path.partition("/")[0] for path in code)}
+    generated = generated_entry(code)
+
+    def is_generated(path: str) -> bool:
+        top, inner, _ = path.partition("/")
+        if path == ".":
+            return bool(generated)
+        return top not in top_level and bool(inner or top == generated.partition("/")[0])
+
+    return any(is_generated(path) for path in paths if not resolve_script(code, path))
+
+
+def _tsc_writes_elsewhere(code: Mapping[str, bytes], path: str) -> bool:
+    """Return whether the build is plain `tsc`, and it writes to another folder.
+
+    That folder is `outDir` of tsconfig.json, or else the folder of each source.
+    """
+    settings = code.get("tsconfig.json", b"").decode("utf-8", "replace")
+    if not _PLAIN_TSC.fullmatch(_build_script(code)) or '"extends"' in settings:
+        return False
+    out_dir = _OUTPUT.search(settings)
+    folder = posixpath.normpath(out_dir[1]) if out_dir else "."
+    if folder == ".":
+        return "/" not in path and not any(
+            f"{posixpath.splitext(path)[0]}{end}" in code for end in TYPESCRIPT
+        )
+    return not path.startswith(f"{folder}/")
+
+
+def has_build(code: Mapping[str, bytes]) -> bool:
+    """Return whether the project has a build script."""
+    return bool(_build_script(code))
+
+
+def lacks_compiler(code: Mapping[str, bytes], *, locked: bool) -> bool:
+    """Return whether the build script runs tsc and certainly no package provides it."""
+    package = read_package_json(code)
+    if not re.search(r"(?:^|[&;|])\s*tsc\b", _build_script(code)) or not (
+        locked or not any(map(package.get, DEPENDENCY_GROUPS))
+    ):
+        return False
+    names = ("package.json", *LOCKS)
+    manifests = [path for path in code if path.endswith(names) and "node_modules/" not in path]
+    return not any(b"typescript" in code[path] for path in manifests)
+
+
+def is_build_tool(code: Mapping[str, bytes], path: str) -> bool:
+    """Return whether the build script runs this file, as in `node build.js`."""
+    return re.search(rf"\bnode\b[^&|;]*[ /]{re.escape(path)}(?![\w.])", _build_script(code)) is not None
+
+
+def build_script_name(code: Mapping[str, bytes]) -> str:
+    """Return the name of the script that generates the project's main file, or "".
+
+    That is `build`, or else a script that names the file as its output, or one with a build-like name that
+    runs a compiler.
+    """
+    scripts = read_package_json(code).get("scripts")
+    if not isinstance(scripts, dict):
+        return ""
+    if scripts.get(_BUILD):
+        return _BUILD
+    texts = {name: str(text or "") for name, text in scripts.items()}
+    terminating = {
+        name: text
+        for name, text in texts.items()
+        if not _RUN_SCRIPT_NAME.match(name) and not _NO_OUTPUT_FLAGS.search(text)
+    }
+    output = re.compile(
+        rf"(?:>|\s-o|\s--out[\w-]*)[ =]*(?:\./)?{re.escape(package_main(code) or '/')}(?![\w./-])"
+    )
+    by_output = (name for name, text in terminating.items() if output.search(text))
+    by_name = (
+        name
+        for name, text in terminating.items()
+        if _BUILD_SCRIPT_NAME.match(name) and _COMPILER_COMMAND.search(text)
+    )
+    return next(by_output, "") or next(by_name, "")
+
+
+def server_build_script(code: Mapping[str, bytes]) -> str:
+    """Return the name of the script that builds a web application, as buildpacks choose it, or ""."""
+    scripts = read_package_json(code).get("scripts")
+    names = ("heroku-postbuild", "gcp-build") if isinstance(scripts, dict) else ()
+    return next((name for name in names if scripts and scripts.get(name)), "") or build_script_name(code)
+
+
+def uses_development_packages(code: Mapping[str, bytes], command: str) -> bool:
+    """Return whether a command names a package that is only a development dependency."""
+    package = read_package_json(code)
+    production, development = (package.get(group) or {} for group in ("dependencies", "devDependencies"))
+    if not (isinstance(production, dict) and isinstance(development, dict)):
+        return False
+    words = {word.partition("/")[0] for word in command.split()}
+    return bool(words & (development.keys() - production.keys()))
+
+
+def _build_script(code: Mapping[str, bytes]) -> str:
+    """Return the project's build script, or "" if it has none."""
+    name = build_script_name(code)
+    return str(read_package_json(code)["scripts"][name]) if name else ""
