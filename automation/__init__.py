@@ -1,6 +1,13 @@
-"""Turns events into updates of function stacks.
+"""The logic of the control plane, the consumer and the dead-letter service, without their HTTP servers.
 
-Start with `event_processor`, which processes an event that changes a function. `app` holds the components of
-the control plane, and `assembly` connects them to external systems. Each package is described in its
-`__init__.py`. `lint-imports` enforces the import rules in pyproject.toml.
+- Changing a function: `events` parses the event, `updates` processes it, `functions` decides, `plans` applies
+  the approval gates, and `function_stacks` applies the objects.
+- Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
+- Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
+- Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
+- Tenants: `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
+- Maintenance: `background` and `periodic`. Earlier releases: `compat`.
+
+`ports` has the interfaces to external systems, and `adapters` implements them. `assembly` constructs
+everything. Each package is described in its `__init__.py`, and pyproject.toml has the import rules.
 """

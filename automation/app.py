@@ -9,7 +9,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import audit_log, event_admission, event_processor, secret_rotation
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import DriftChecker
 from automation.background.health_monitor import HealthMonitor
@@ -17,26 +16,15 @@ from automation.background.log_collector import FunctionLogCollector
 from automation.background.readiness_checks import ReadinessChecks
 from automation.background.restoration import Action, Restoration, Restorer
 from automation.background.task_failures import SharedTaskFailures
-from automation.backlogs import Backlogs, FunctionQueues
 from automation.builds.queries import BuildQueries
 from automation.builds.uploads import CodeArchive
-from automation.calls import delayed_events
-from automation.calls.custom_events import CustomEventRouter
-from automation.calls.event_sources import EventSenders
-from automation.calls.invocation_handler import InvocationHandler
-from automation.calls.invoker import Invoker
-from automation.calls.process_exits import ProcessExits
-from automation.calls.signed_invocations import SignedInvocations
-from automation.calls.state_cache import InvocationStateCache
-from automation.calls.statistics import InvocationStatistics
-from automation.calls.subscribers import Subscribers
-from automation.calls.subscription_watcher import SubscriptionWatcher
+from automation.concurrency.resources import Resources
+from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
-from automation.event_queues import EventQueues
 from automation.events.model import (
     BuildRequest,
     BuildStart,
@@ -53,31 +41,43 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.function_lookups import FunctionLookups
-from automation.function_secrets import FunctionSecrets
 from automation.function_stacks import records
 from automation.functions import replies
 from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEnded
 from automation.functions.plan_summary import SummaryLine
 from automation.functions.state import FunctionState
-from automation.live_status import LiveStatus
+from automation.invocations import delayed_events
+from automation.invocations.custom_events import CustomEventRouter
+from automation.invocations.event_sources import EventSenders
+from automation.invocations.invocation_handler import InvocationHandler
+from automation.invocations.invoker import Invoker
+from automation.invocations.process_exits import ProcessExits
+from automation.invocations.signed_invocations import SignedInvocations
+from automation.invocations.state_cache import InvocationStateCache
+from automation.invocations.statistics import InvocationStatistics
+from automation.invocations.subscribers import Subscribers
+from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.queries import FunctionLogs
 from automation.logs.stored_logs import BucketLogStore
 from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
-from automation.outbox import cloudevents
-from automation.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
+from automation.outbox import audit_log, cloudevents
+from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
 from automation.provenance.store import ProvenanceQueries
-from automation.resources import Resources
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
 from automation.runs.receiver import RecordReceiver
 from automation.runs.stopped_loops import StoppedLoops
 from automation.runs.store import Runs
-from automation.secret_rotation import SecretRotation
+from automation.secrets.function_secrets import FunctionSecrets
 from automation.stages.manager import StageManager
+from automation.status.backlogs import Backlogs, FunctionQueues
+from automation.status.live_status import LiveStatus
 from automation.stored_tokens import StoredTokens
-from automation.threads import BoundedExecutor
+from automation.updates import event_admission, event_processor, secret_rotation
+from automation.updates.event_queues import EventQueues
+from automation.updates.secret_rotation import SecretRotation
 from components.settings.tenant_quotas import Quota
 from monitor.events import Message
 

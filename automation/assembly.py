@@ -19,7 +19,7 @@ module sets its interval. The tasks:
 - send the audit events of secrets and tokens
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
-- retain the exit reasons of function processes for a day (`automation/calls/invoker.py`)
+- retain the exit reasons of function processes for a day (`automation/invocations/invoker.py`)
 
 An hourly sweep removes the stacks of functions that were deleted 24 hours ago, reports builds as `lost` 5
 minutes after their deadline, stores missing revision code, and finds unsent events. The first sweep reads all
@@ -30,7 +30,6 @@ import datetime
 from collections.abc import Callable
 from functools import partial
 
-from automation import audit_log, secret_rotation
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
@@ -38,36 +37,38 @@ from automation.background.image_cleanup import ImageCleanup
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.network_policy_check import POLICIES, POLICY_SECONDS, NetworkPolicyCheck
+from automation.background.reconciler import RECONCILER_SECONDS, Reconciler
+from automation.background.renewals import RENEWAL_SECONDS, ApplyObservation
+from automation.background.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.background.task_failures import SHARE_SECONDS
 from automation.background.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, TopologyRetries
 from automation.builds.build_starts import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
-from automation.calls import delayed_events
-from automation.calls.custom_events import MAX_CONCURRENT_DELIVERIES
-from automation.calls.job_results import RUN_SECONDS, JobRunWatcher
-from automation.calls.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
-from automation.calls.local_statistics import InvocationCounter
-from automation.calls.process_exits import PROCESS_EXIT_POLL_SECONDS
-from automation.calls.scheduler_results import SchedulerCallbacks
-from automation.calls.statistics import StatisticsSource
+from automation.concurrency.resources import Resources
 from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import ImageScanned, ReplayTestEnded
+from automation.invocations import delayed_events
+from automation.invocations.custom_events import MAX_CONCURRENT_DELIVERIES
+from automation.invocations.job_results import RUN_SECONDS, JobRunWatcher
+from automation.invocations.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
+from automation.invocations.local_statistics import InvocationCounter
+from automation.invocations.process_exits import PROCESS_EXIT_POLL_SECONDS
+from automation.invocations.scheduler_results import SchedulerCallbacks
+from automation.invocations.statistics import StatisticsSource
 from automation.metering.records import HOUR, STORE_SECONDS
-from automation.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
+from automation.outbox import audit_log
+from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
-from automation.reconciler import RECONCILER_SECONDS, Reconciler
-from automation.renewals import RENEWAL_SECONDS, ApplyObservation
-from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
-from automation.resources import Resources
-from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
+from automation.rollouts.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
+from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs import failure_recorder
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
-from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.stages import manager as stage_manager
+from automation.updates import secret_rotation
 from components.manifests import registry_garbage
 from components.settings.delivery import AMQP
 from monitor.events import Message

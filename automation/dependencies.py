@@ -9,9 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from automation.approval_gate_tracker import ApprovalGates
 from automation.background.image_cleanup import Workloads
-from automation.backlogs import DeliveryReports
+from automation.background.renewals import Renewals
 from automation.builds.archive import Archive
 from automation.builds.build_starts import BuildSlots
 from automation.builds.built_images import BuiltImages, OwnImages
@@ -19,28 +18,30 @@ from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader
 from automation.builds.revision_code import RevisionCodeStore
-from automation.calls.custom_events import DeadLetterSink
-from automation.calls.function_triggers import FunctionTriggers
-from automation.calls.invoker import FunctionClient
-from automation.calls.job_queue import JobCluster
-from automation.calls.job_runs import JobRuns
-from automation.calls.scheduler_results import SchedulerCallbacks
-from automation.calls.statistics import StatisticsSource
-from automation.calls.subscription_watcher import SubscriptionSource
 from automation.compat.replicas import ReplicaLister
+from automation.concurrency.resources import Resources
 from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId
-from automation.function_secrets import SecretStorage
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.names import FunctionNames
 from automation.functions.state import FunctionState
+from automation.invocations.custom_events import DeadLetterSink
+from automation.invocations.function_triggers import FunctionTriggers
+from automation.invocations.invoker import FunctionClient
+from automation.invocations.job_queue import JobCluster
+from automation.invocations.job_runs import JobRuns
+from automation.invocations.scheduler_results import SchedulerCallbacks
+from automation.invocations.statistics import StatisticsSource
+from automation.invocations.subscription_watcher import SubscriptionSource
 from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventSink
-from automation.pending_plan_index import PendingPlanIndex
-from automation.planner import Planner
+from automation.periodic.task_leases import TaskCursor
+from automation.plans.approval_gate_tracker import ApprovalGates
+from automation.plans.pending_plan_index import PendingPlanIndex
+from automation.plans.planner import Planner
 from automation.ports import (
     NULL_TRACER,
     BuildObserver,
@@ -53,23 +54,22 @@ from automation.ports import (
     Tracer,
 )
 from automation.provenance.store import ProvenanceRecorder
-from automation.public_addresses import AddressReader, PublicAddresses
 from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.storage import StorageQuota
-from automation.renewals import Renewals
-from automation.resources import Resources
-from automation.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
+from automation.rollouts.public_addresses import AddressReader, PublicAddresses
+from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
-from automation.secret_changes import SecretChangeStore
-from automation.secret_owners import SecretOwners
+from automation.secrets.function_secrets import SecretStorage
+from automation.secrets.secret_changes import SecretChangeStore
+from automation.secrets.secret_owners import SecretOwners
 from automation.settings import AutomationSettings
 from automation.stage_expiries import Expiries
+from automation.status.backlogs import DeliveryReports
 from automation.stored_tokens import TokenStorage
-from automation.task_leases import TaskCursor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
 """Time for running updates to finish their current step, after the workers' grace period."""

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
-from automation.calls.invoker import require_deployment
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
 from automation.functions import program
-from automation.requesters import requester
+from automation.invocations.invoker import require_deployment
 from automation.runs.pods import Peer
 from automation.runs.redaction import find_masked
-from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
 

@@ -428,7 +428,7 @@ def tag_suffix(meta: EventMeta) -> str:
     return naming.digest(meta.source, meta.id)
 
 
-# Spans trace an event through its queue, decisions and commands. `service.tracing` records them.
+# Spans trace an event through its queue, decisions and commands. The service records them.
 #
 # A W3C `traceparent` (https://www.w3.org/TR/trace-context/) in events and builds connects the spans of a
 # trace. A span that starts inside another span on the same thread is its child.

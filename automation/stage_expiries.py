@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from automation.ports import ObjectStore
 from components import naming, stages
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 
 @dataclass(frozen=True)

@@ -15,11 +15,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
+from automation.concurrency.requesters import PLATFORM, acting_as, requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
-from automation.requesters import PLATFORM, acting_as, requester
-from automation.threads import BoundedExecutor
 from components import stages
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 CACHE_SECONDS: Final = 2.0
 """How long a replica may accept a token that another replica has revoked."""
@@ -53,7 +53,7 @@ class StoredToken:
 
     id: str
     hash: str
-    """See `service.token_proofs.stored_hash`. In hex."""
+    """See `service.auth.token_proofs.stored_hash`. In hex."""
     name: str
     issuer: str
     """Name of the stack's token that created this one, directly or through other tokens."""

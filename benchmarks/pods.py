@@ -18,11 +18,11 @@ from typing import Final
 
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
 from automation.background.log_collector import FunctionLogCollector
-from automation.calls.process_exits import ProcessExits
+from automation.invocations.process_exits import ProcessExits
 from automation.logs.stored_logs import BucketLogStore
 from benchmarks import pod_api_server
 from benchmarks.measure import Measured, options, publish
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.environments import settings
 from tests.automation.logs.test_function_logs import state
 from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor

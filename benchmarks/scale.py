@@ -23,7 +23,7 @@ from automation.assembly import create
 from automation.events.model import FunctionId
 from automation.functions import serialization
 from automation.functions.serialization import RECORD
-from automation.periodic_tasks import PeriodicTask
+from automation.periodic.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, Bench, with_platform
 from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
@@ -33,7 +33,7 @@ from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Add
 from local.emulator.ports import Ports
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
-from service.settings import read
+from service.config.settings import read
 
 TARGETS: Final = {
     "requests_per_hour_10000": "as with 100, but for a LIST of the bucket for each 500 functions",

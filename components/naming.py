@@ -7,7 +7,7 @@ looks as if it had a hash.
 
 Eight digits are few enough to search for a collision, so such a name belongs to its first user. Another
 function gets its `fallback_name` (`automation/function_stacks/names.py`), and a Secret is denied to a second
-user (`automation/secret_owners.py`).
+user (`automation/secrets/secret_owners.py`).
 """
 
 import base64

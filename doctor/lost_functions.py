@@ -19,13 +19,13 @@ from automation.adapters import ecr, engine_factory
 from automation.adapters.s3 import S3Store
 from automation.background.restoration import Restorer
 from automation.builds.revision_code import RevisionCodeStore
-from automation.calls.function_triggers import FunctionTriggers
 from automation.dependencies import utc_now
 from automation.errors import FunctionUnknown, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.plan_model import Step
+from automation.invocations.function_triggers import FunctionTriggers
 from automation.settings import AutomationSettings
 from components.manifests.service import NAME
 from doctor import object_storage
@@ -39,8 +39,8 @@ from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
 from kn_common.kubernetes_client.kubeconfig import connect
 from kn_common.kubernetes_client.rest import Client
+from service.config.settings import read
 from service.rest.functions import restoration_json
-from service.settings import read
 
 _MAX_WORKERS: Final = 8
 

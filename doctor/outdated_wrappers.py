@@ -17,7 +17,7 @@ from doctor.lost_functions import open_settings
 from doctor.network import find_manifest
 from doctor.public_addresses import list_domain_mappings
 from kn_common.kubernetes_client.rest import NotFound
-from service.variables import SettingsError
+from service.config.variables import SettingsError
 
 _SUBJECT: Final = "public functions"
 

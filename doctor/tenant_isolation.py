@@ -21,7 +21,7 @@ from doctor.isolation_of_functions import find_affected_functions
 from doctor.lost_functions import open_settings
 from doctor.network import SERVICE_POLICY, find_manifest, read_enforcement
 from doctor.object_storage import service_environment
-from service.variables import SettingsError
+from service.config.variables import SettingsError
 
 SUBJECT: Final = "tenant isolation"
 _VARIABLE: Final = "TENANT_ISOLATION"

@@ -17,7 +17,7 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import find_manifest
 from kn_common.kubernetes_client.rest import NotFound
-from service.token_creators import Creators, holder_of_line
+from service.auth.token_creators import Creators, holder_of_line
 
 SUBJECT: Final = "tokens"
 

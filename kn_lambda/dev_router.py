@@ -13,14 +13,14 @@ from http import HTTPStatus
 from typing import Any, Final
 from urllib.error import URLError
 
-from automation.calls.chains import CHAIN_ATTRIBUTES, extend_chain
-from automation.calls.loops import LoopStopped, check_loops
-from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.model import FunctionId
 from automation.events.tenant_checks import translate_violations
+from automation.invocations.chains import CHAIN_ATTRIBUTES, extend_chain
+from automation.invocations.loops import LoopStopped, check_loops
+from automation.invocations.subscribers import Subscribers, Subscription
 from kn_lambda.dev_process import Reply, build_invocation, post_event
 from kn_lambda.output import Output, sanitize
 

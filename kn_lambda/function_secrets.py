@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
-from automation import secret_values
+from automation.secrets import secret_values
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import CommandError, Exit, UnreachableError

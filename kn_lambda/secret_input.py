@@ -15,8 +15,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
-from automation import secret_values
 from automation.functions.texts import VARIABLE_NAME
+from automation.secrets import secret_values
 from kn_common import textfiles
 from kn_lambda.errors import CommandError, Exit
 

@@ -12,7 +12,7 @@ from kn_lambda import hints
 from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from local.api_tokens import tokens_file
 from local.emulator.addresses import Addresses
-from service import sign_in_links
+from service.auth import sign_in_links
 
 GATED_EXAMPLE: Final = "four-eyes"
 """The example whose changes require approval. Users deploy it themselves to see the gate."""

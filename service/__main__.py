@@ -17,7 +17,9 @@ from starlette.applications import Starlette
 from automation.assembly import create
 from automation.ports import NULL_TRACER, Tracer
 from service.app import create_app
-from service.collectors import (
+from service.config.settings import Settings, TracingSettings, read
+from service.config.variables import SettingsError
+from service.observability.collectors import (
     CallbackCollector,
     drift_metrics,
     durable_run_metrics,
@@ -27,9 +29,7 @@ from service.collectors import (
     periodic_task_metrics,
     quota_metrics,
 )
-from service.server import run
-from service.settings import Settings, TracingSettings, read
-from service.variables import SettingsError
+from service.servers.server import run
 
 gc.enable()
 
@@ -94,7 +94,7 @@ def create_tracer(settings: TracingSettings | None) -> Tracer:
     """Create the tracer. Without an endpoint, it records nothing."""
     if settings is None:
         return NULL_TRACER
-    from service import tracing  # Imported lazily, because it loads the exporters.
+    from service.observability import tracing  # Imported lazily, because it loads the exporters.
 
     return tracing.create(settings)
 

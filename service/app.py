@@ -13,30 +13,31 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
+from automation.concurrency.resources import Resources
+from automation.concurrency.threads import FairSemaphore
 from automation.ports import NULL_TRACER, Tracer
-from automation.resources import Resources
-from automation.threads import FairSemaphore
 from components.stages import owner_of
-from service import durable_sdk_api, event_schemas, routing
-from service.authorization import EventAuthenticator, RequestAuthenticator
-from service.build_results import BuildResultEndpoint
-from service.dead_letter_client import DeadLetterGateway
-from service.delivery_endpoint import DeliveryEndpoint
+from service.auth.event_signatures import Signatures
+from service.auth.sessions import Sessions
+from service.auth.tokens import Tokens
+from service.clients.dead_letter_client import DeadLetterGateway
+from service.clients.function_queues import HttpFunctionQueues
+from service.config.http_settings import IdentitySettings
+from service.config.settings import AppSettings
 from service.dependencies import ServiceDependencies
-from service.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
-from service.event_handler import CloudEventHandler
-from service.event_quota import EventQuota
-from service.event_signatures import Signatures
-from service.function_queues import HttpFunctionQueues
-from service.health import Health
-from service.http_settings import IdentitySettings
-from service.metrics import Metrics
-from service.middleware import create_application
-from service.publish_endpoint import PublishEndpoint
-from service.rate_limits import FairRate
-from service.record_endpoint import RecordEndpoint
-from service.rejected_events import RejectedEvents
-from service.request_body import MAX_IN_FLIGHT_BYTES, read_body
+from service.endpoints import durable_sdk_api, event_schemas
+from service.endpoints.build_results import BuildResultEndpoint
+from service.endpoints.delivery_endpoint import DeliveryEndpoint
+from service.endpoints.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
+from service.endpoints.publish_endpoint import PublishEndpoint
+from service.endpoints.record_endpoint import RecordEndpoint
+from service.events.event_handler import CloudEventHandler
+from service.events.event_quota import EventQuota
+from service.events.rejected_events import RejectedEvents
+from service.http.rate_limits import FairRate
+from service.http.request_body import MAX_IN_FLIGHT_BYTES, read_body
+from service.http.throttle import Throttle
+from service.observability.metrics import Metrics
 from service.rest import (
     builds,
     code,
@@ -52,14 +53,14 @@ from service.rest import (
 )
 from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
-from service.sessions import Sessions
-from service.settings import AppSettings
-from service.temporary_only import protect_permanent_stages
-from service.throttle import Throttle
-from service.tokens import Tokens
+from service.routes import routing
+from service.routes.authorization import EventAuthenticator, RequestAuthenticator
+from service.routes.temporary_only import protect_permanent_stages
+from service.servers.health import Health
+from service.servers.middleware import create_application
 
 if TYPE_CHECKING:
-    from service.identity import Identities
+    from service.auth.identity import Identities
 
 MIN_CLOSE_SECONDS: Final = 1.0
 """Minimum time for automation to close, even if requests have used up the grace period."""
@@ -205,7 +206,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 def _create_identities(settings: IdentitySettings) -> "Identities":
     """Create the ID token verifier. The provider's keys are fetched for the first token."""
     from automation.adapters.http.identity_provider import fetch_jwks
-    from service import identity
+    from service.auth import identity
 
     keys = identity.IssuerKeys(functools.partial(fetch_jwks, settings.issuer), time.monotonic)
     return identity.Identities(settings, keys, time.time)

@@ -3,14 +3,14 @@
 from dataclasses import dataclass
 
 from automation.app import Automation
-from service.dead_letter_client import DeadLetterGateway
-from service.event_handler import CloudEventHandler
-from service.event_quota import EventQuota
-from service.health import Health
-from service.metrics import Metrics
-from service.request_body import ReadBody
-from service.settings import AppSettings
-from service.throttle import Throttle
+from service.clients.dead_letter_client import DeadLetterGateway
+from service.config.settings import AppSettings
+from service.events.event_handler import CloudEventHandler
+from service.events.event_quota import EventQuota
+from service.http.request_body import ReadBody
+from service.http.throttle import Throttle
+from service.observability.metrics import Metrics
+from service.servers.health import Health
 
 
 @dataclass(frozen=True, kw_only=True)

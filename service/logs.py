@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from typing import Any, Final, TextIO
 
 from automation.durable.capability_keys import redact_keys
-from service.request_context import RequestContext
+from service.http.request_context import RequestContext
 
 PREFIX: Final = "kl_"
 """Prefix of fields in `extra`, which must not collide with attributes of a LogRecord."""

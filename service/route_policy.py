@@ -1,7 +1,7 @@
 """The route policies: each route of the platform's servers, with its ports and authorization.
 
-`service/routing.py` enforces this table. A server does not start if it has a route that is not listed, so
-every route has an explicit policy. `make docs` generates docs/reference/routes.md from it.
+`service/routes/routing.py` enforces this table. A server does not start if it has a route that is not listed,
+so every route has an explicit policy. `make docs` generates docs/reference/routes.md from it.
 """
 
 import sys
@@ -34,7 +34,7 @@ ANONYMOUS: Final = "none"
 BROKER_ONLY: Final = "none (the Broker cannot sign requests)"
 """Network policies must restrict the port. A named token is honoured."""
 EVENT_SENDER: Final = "a signature, or a token with the permission that the event requires"
-"""See `service.authorization`: most events need `deploy`."""
+"""See `service.routes.authorization`: most events need `deploy`."""
 RUN_SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105 - a kind of secret
 """A checkpoint token or a callback ID."""
 
@@ -43,7 +43,7 @@ SAME_TENANT: Final = "the caller is a function of the same tenant"
 FUNCTION_POD: Final = "the caller is a function's pod"
 """The pod determines which function the request is about."""
 BUILD_CREDENTIAL: Final = "the credential of the build's monitor"
-"""See `service.build_results`."""
+"""See `service.endpoints.build_results`."""
 
 _MAIN_PORTS: Final = (Port.HTTP, Port.HTTPS)
 """The ports that every server has."""
@@ -56,11 +56,11 @@ class TenantScope(StrEnum):
     DENIED = "denied"
     """The route returns 403. This is the default."""
     PATH = "path"
-    """The route serves only the tenant in its path. `service.tenant_scope` checks it before the handler."""
+    """The route serves only the tenant in its path. `service.auth.tenant_scope` checks that first."""
     FILTERED = "filtered"
     """The handler finds, lists and counts only the objects of the credential's tenant."""
     EVENT = "event"
-    """The route accepts only the tenant's own events. See `service.tenant_events`."""
+    """The route accepts only the tenant's own events. See `service.events.tenant_events`."""
     NO_TENANT_DATA = "no tenant data"
     """The response is the same for all tenants."""
     IGNORED = "ignored"

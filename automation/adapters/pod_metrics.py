@@ -14,8 +14,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.kubernetes.client import NamespaceClient
-from automation.calls.local_statistics import Durations, Instance
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.invocations.local_statistics import Durations, Instance
 from automation.settings import AutomationSettings
 from components.manifests.function import METRICS_PATH, PORT
 

@@ -16,7 +16,10 @@ from typing import Final, NamedTuple, TypeVar
 import urllib3
 from urllib3.exceptions import HTTPError
 
-from automation.calls.statistics import (
+from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
+from automation.functions.backlog import LARGE_EVENTS
+from automation.invocations.statistics import (
     HOURS,
     MINUTES,
     SLOT_SECONDS,
@@ -25,11 +28,8 @@ from automation.calls.statistics import (
     HourlyCounts,
     Points,
 )
-from automation.errors import DependencyUnavailable
-from automation.events.model import FunctionId
-from automation.functions.backlog import LARGE_EVENTS
 from automation.ports import Json
-from automation.rollout_watcher import InvocationCounts
+from automation.rollouts.rollout_watcher import InvocationCounts
 from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.promql import increase_from_zero, selector

@@ -33,7 +33,7 @@ from components import naming, stages
 from kn_common.aws_sessions import create_session
 from kn_common.state_storage import s3_contention
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -1,1 +1,1 @@
-"""Background tasks: drift detection, image scans, log collection and environment checks."""
+"""Background tasks: reconciliation, drift, restoration, cleanup, scans, log collection and other checks."""

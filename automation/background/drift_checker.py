@@ -11,16 +11,16 @@ from dataclasses import replace
 from itertools import islice, takewhile
 from typing import Final
 
+from automation.concurrency.threads import ThreadSafeCounter
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.functions.drift import DriftedResource, drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved
-from automation.periodic_tasks import Isolated
+from automation.periodic.periodic_tasks import Isolated
+from automation.periodic.task_leases import Position, TaskCursor
 from automation.ports import DeploymentEngine
-from automation.task_leases import Position, TaskCursor
-from automation.threads import ThreadSafeCounter
 from components.settings.drift import ALL_KINDS, DriftSettings
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 DRIFT_SECONDS: Final = 20.0
 """Interval of drift checks. After a pause, at most one minute of missed checks is caught up."""

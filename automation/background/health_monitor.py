@@ -10,15 +10,15 @@ from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
-from automation.calls.process_exits import ProcessExits
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.conditions import Reason
 from automation.functions.failure_groups import may_recur
 from automation.functions.state import Phase
-from automation.periodic_tasks import Isolated
+from automation.invocations.process_exits import ProcessExits
+from automation.periodic.periodic_tasks import Isolated
 from automation.ports import DeploymentEngine
-from automation.rollout_watcher import ServiceObserver
+from automation.rollouts.rollout_watcher import ServiceObserver
 from automation.runs.record import FAILED
 from automation.runs.store import Failures, RunStore
 from components import stages

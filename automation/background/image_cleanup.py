@@ -20,8 +20,8 @@ from typing import Final, Protocol
 from automation.builds.built_images import TAG_OR_DIGEST, BuiltImages, OwnImages
 from automation.errors import DependencyUnavailable
 from automation.functions import serialization
-from automation.pending_plan_index import PendingPlanIndex
-from automation.periodic_tasks import ShouldStop
+from automation.periodic.periodic_tasks import ShouldStop
+from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
 from automation.stage_expiries import Expiries
 

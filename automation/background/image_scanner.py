@@ -13,20 +13,20 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from automation.calls.job_queue import JobCluster
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, blocking_findings
 from automation.function_stacks.function_list import read_state
 from automation.functions.inputs import ImageScanned
 from automation.functions.pod_status import container_start_error
-from automation.periodic_tasks import Isolated
+from automation.invocations.job_queue import JobCluster
+from automation.periodic.periodic_tasks import Isolated
+from automation.periodic.task_leases import TaskCursor
 from automation.ports import DeploymentEngine, LiveLogs
 from automation.provenance import sbom
 from automation.settings import AutomationSettings
-from automation.task_leases import TaskCursor
 from components.manifests import rescan
 from components.manifests.kaniko import in_cluster_reference, list_insecure_hosts
-from kn_common.state_storage.system import System
+from kn_common.system import System
 from monitor import trivy
 
 SCAN_SECONDS: Final = 60.0

@@ -23,13 +23,13 @@ from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, revision_of, sends_records
 from automation.logs.stored_logs import DAY, HOUR, BucketLogStore
-from automation.periodic_tasks import Isolated, map_in_context
+from automation.periodic.periodic_tasks import Isolated, map_in_context
+from automation.periodic.task_leases import TaskCursor
 from automation.runs.compat import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
 from automation.runs.invocation_history import has_invocation_history, is_durable
 from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
 from automation.runs.record import FAILED, Entry
-from automation.task_leases import TaskCursor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 LOG_SECONDS: Final = 10.0
 LOCAL_LOG_SECONDS: Final = 1.0

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
-from automation.task_leases import TaskCursor
-from kn_common.state_storage.system import REAL, System
+from automation.periodic.task_leases import TaskCursor
+from kn_common.system import REAL, System
 
 POLICIES: Final = "network-policies"
 POLICY_SECONDS: Final = 3600.0

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from automation.errors import PlatformError
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 READINESS_TIMEOUT_SECONDS: Final = 2.5
 """Below the readiness probe's timeout of 3 seconds, so that the response still names the reason."""

@@ -18,8 +18,8 @@ from typing import Final
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.task_leases import Position, TaskCursor
-from kn_common.state_storage.system import REAL, System
+from automation.periodic.task_leases import Position, TaskCursor
+from kn_common.system import REAL, System
 
 _MAX_WRITE_ATTEMPTS: Final = 5
 _NAME_CHARACTERS: Final = 12

@@ -8,8 +8,6 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from automation.builds.revision_code import RevisionCodeStore
-from automation.calls.function_triggers import FunctionTriggers
-from automation.calls.invoker import require_known
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.conditions import Reason
@@ -20,7 +18,9 @@ from automation.functions.plan_model import Step
 from automation.functions.remedies import is_trigger_missing
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.functions.status import Observed, status_of
-from automation.rollout_watcher import GetObservation
+from automation.invocations.function_triggers import FunctionTriggers
+from automation.invocations.invoker import require_known
+from automation.rollouts.rollout_watcher import GetObservation
 
 _LOG: Final = logging.getLogger(__name__)
 

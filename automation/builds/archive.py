@@ -16,7 +16,7 @@ from automation.builds.entries import (
 )
 from automation.listings import Scan
 from automation.ports import ByteStream, ObjectStore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _MAX_ENTRIES_PER_ID: Final = 20
 """Number of a tenant's entries after which the search for a build ID stops."""

@@ -15,9 +15,9 @@ from automation.builds.queue import BuildQueueReader, QueueSnapshot, build_queue
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.periodic_tasks import Isolated
+from automation.periodic.periodic_tasks import Isolated
 from automation.ports import BuildObserver, Reservation
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _MAX_ATTEMPTS: Final = 5
 """Attempts to reserve a slot while other replicas change the admissions."""

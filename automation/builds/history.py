@@ -27,7 +27,7 @@ from automation.events.model import BuildComplete, BuildFailed, Event, FunctionI
 from automation.functions.state import Build, FunctionState
 from automation.ports import LiveLogs
 from automation.source import image_layers
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 

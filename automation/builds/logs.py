@@ -13,10 +13,10 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from automation.builds.archive import Archive
 from automation.builds.entries import Entry
+from automation.concurrency.threads import FairSemaphore
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.ports import ByteStream, LiveLogs
-from automation.threads import FairSemaphore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 from monitor.build_log import MASK, clean
 
 # Splits a build's log into numbered lines, and masks secrets.

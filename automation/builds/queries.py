@@ -21,15 +21,15 @@ from automation.builds.logs import (
     OpenLogs,
     read_tail,
 )
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import Build, FunctionState
 from automation.listings import Scan
 from automation.ports import LiveLogs
-from automation.requesters import requester
-from automation.threads import BoundedExecutor
 from components import stages
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100

@@ -15,7 +15,7 @@ from automation.events.model import FunctionId
 from automation.functions import state as model
 from automation.functions.job_status import is_over, job_end
 from automation.functions.state import FunctionState
-from automation.periodic_tasks import Isolated
+from automation.periodic.periodic_tasks import Isolated
 from automation.ports import BuildObjects, BuildObserver
 from components.manifests import kaniko
 from components.manifests.build_monitor import MONITOR

@@ -8,17 +8,17 @@ from collections.abc import Callable
 from typing import IO, Final
 
 from automation.builds.revision_code import read_code, spool_to_file
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import RevisionNotFound, SourceNotFound
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.ports import ObjectLocation, SourceStore
 from automation.quotas.storage import StorageQuota
-from automation.requesters import requester
 from automation.settings import AutomationSettings
 from automation.source import build_context
-from automation.threads import BoundedExecutor
 from components import naming
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_CONCURRENT_TRANSFERS: Final = 4
 """Number of archives that are stored or read in parallel."""

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from automation.calls import routing_decisions
 from automation.consumer import messages
 from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
@@ -18,6 +17,7 @@ from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId
+from automation.invocations import routing_decisions
 
 _UNSENDABLE: Final = 400
 """Status recorded in the dead letter of an event that cannot be sent over HTTP."""

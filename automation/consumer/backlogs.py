@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from automation.events.model import FunctionId
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 PAUSE_SECONDS: Final = 3.0
 _MAX_ID_CHARACTERS: Final = 256

@@ -2,11 +2,11 @@
 
 import json
 
-from automation import large_payloads
-from automation.calls.function_events import check_event, is_event, parsing_cost
+from automation.concurrency import large_payloads
 from automation.consumer.http_client import HttpResponse
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
+from automation.invocations.function_events import check_event, is_event, parsing_cost
 
 
 async def check_response(function: FunctionId, response: HttpResponse) -> HttpResponse:

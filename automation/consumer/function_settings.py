@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from automation.consumer.http_client import HttpClient
 from components.manifests.trigger import MAX_PARALLELISM
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_AGE_SECONDS: Final = 15.0
 """Older settings are still used, while the current ones are read."""

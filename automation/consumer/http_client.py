@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 
 import httptools
 
+from automation.concurrency.threads import FairSemaphore
 from automation.events.size_limits import MAX_HEADER_BYTES, MAX_MESSAGE_BYTES
-from automation.threads import FairSemaphore
 
 MAX_HEAD_BYTES: Final = MAX_HEADER_BYTES
 MAX_BODY_BYTES: Final = MAX_MESSAGE_BYTES

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 
-from automation.calls.routing_decisions import origin_of
 from automation.consumer.amqp_connection import PublishingBlocked, QueueFull
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.messages import to_amqp_message
@@ -11,6 +10,7 @@ from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
 from automation.events.http_event import HttpEvent
+from automation.invocations.routing_decisions import origin_of
 
 
 class Ingress:

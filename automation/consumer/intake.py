@@ -10,7 +10,7 @@ import itertools
 from collections import Counter
 from typing import Final
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.delivery import Deliveries, Target

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any, Final, TypeVar
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.amqp_connection import PublishingBlocked, QueueFull, Unroutable
 from automation.consumer.http_client import HttpResponse

@@ -6,7 +6,7 @@ from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.publisher import Publisher
 from automation.consumer.queues import Queues
 from automation.dead_letters.rabbitmq_connections import Server
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 
 class Replica:

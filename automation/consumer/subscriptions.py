@@ -3,11 +3,7 @@
 from collections.abc import Hashable, Mapping
 from typing import NamedTuple
 
-from automation import large_payloads
-from automation.calls import routing_decisions
-from automation.calls.chains import Chain
-from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
-from automation.calls.start_events import TraceContext, event_content, start_event_body
+from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
 from automation.errors import InvalidEvent
@@ -16,7 +12,11 @@ from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
-from kn_common.state_storage.system import System
+from automation.invocations import routing_decisions
+from automation.invocations.chains import Chain
+from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
+from automation.invocations.start_events import TraceContext, event_content, start_event_body
+from kn_common.system import System
 
 
 class RoutableEvent(NamedTuple):

@@ -40,7 +40,7 @@ from automation.events.http_binding import STRUCTURED, is_structured
 from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.json_members import read_members
 from automation.events.json_text import JsonText, encode, to_json_text
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _LOCK_FILE: Final = ".desk"
 _TIMEOUT_SECONDS: Final = 10.0

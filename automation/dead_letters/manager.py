@@ -12,6 +12,8 @@ from dataclasses import dataclass, field
 from itertools import compress
 from typing import Any, Final, Protocol
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import FairSemaphore
 from automation.dead_letters.causes import SUBSCRIBER_DOWN
 from automation.dead_letters.filters import Query
 from automation.dead_letters.overflow import OverflowPass
@@ -36,10 +38,8 @@ from automation.dead_letters.views import (
     to_replay_message,
 )
 from automation.events.amqp_message import AmqpMessage
-from automation.requesters import requester
-from automation.threads import FairSemaphore
 from components import stages
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
 """Maximum total size of the bodies in memory. Further dead letters wait for the next call."""

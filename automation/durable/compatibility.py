@@ -15,7 +15,8 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
-from automation.calls.invoker import require_deployment
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.durable.functions import DurableFunctions
 from automation.durable.operations import (
     CONTEXT,
@@ -36,10 +37,9 @@ from automation.events.json_text import JsonText
 from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Deployment, FunctionState
-from automation.requesters import requester
+from automation.invocations.invoker import require_deployment
 from automation.runs.redaction import redact_error
-from automation.threads import BoundedExecutor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 # Determines how new code treats a run, by replaying the run without side effects.
 #

@@ -8,10 +8,6 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote
 
-from automation.calls import messages, responses
-from automation.calls.custom_events import are_events
-from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
-from automation.calls.responses import FunctionResponse, InvocationInterrupted, ResponseWithheld
 from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import Journal
 from automation.durable.open_runs import OpenRun, OpenRuns
@@ -36,6 +32,10 @@ from automation.events.outbox_events import derive_event_id
 from automation.events.types import TYPE_PREFIX
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
+from automation.invocations import messages, responses
+from automation.invocations.custom_events import are_events
+from automation.invocations.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
+from automation.invocations.responses import FunctionResponse, InvocationInterrupted, ResponseWithheld
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.ports import ObjectStore
@@ -54,7 +54,7 @@ from automation.runs.record import SUCCEEDED as ENDED_WELL
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"

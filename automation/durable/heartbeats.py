@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from automation.durable.journal import Journal
 from automation.errors import DependencyUnavailable
-from kn_common.state_storage.system import REAL, System, Thread
+from kn_common.system import REAL, System, Thread
 
 HEARTBEAT_SECONDS: Final = 5.0
 HEARTBEAT_TIMEOUT_SECONDS: Final = 15.0

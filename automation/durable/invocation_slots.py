@@ -2,9 +2,9 @@
 
 from typing import Final
 
+from automation.concurrency.threads import FairSemaphore
 from automation.durable.run_state import CurrentInvocation, Execution
-from automation.threads import FairSemaphore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_CONCURRENT_INVOCATIONS: Final = 256
 """Maximum concurrent handler invocations per replica. Each holds an idle thread."""

@@ -34,7 +34,7 @@ from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable
 from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 JOURNALS: Final = DURABLE_RUNS + "journals/"
 DUE: Final = DURABLE_RUNS + "due/"

@@ -15,7 +15,7 @@ from automation.listings import first_keys_per_folder, tenant_prefixes
 from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _JSON: Final = "application/json"
 

@@ -10,7 +10,7 @@ from automation.durable.journal_entries import Entry
 from automation.durable.operations import Json, Operation, RequestRejected
 from automation.durable.run_state import CurrentInvocation, Execution
 from automation.errors import PlatformError
-from kn_common.state_storage.system import REAL, Lock, System
+from kn_common.system import REAL, Lock, System
 
 SNAPSHOT_ENTRIES: Final = 100
 """Number of entries after which a snapshot is written, so that other replicas can skip them."""

@@ -7,7 +7,7 @@ from automation.durable.heartbeats import ReplicaLiveness
 from automation.durable.journal import Journal, Timer
 from automation.durable.journal_entries import FENCED
 from automation.durable.run_cache import CachedRun, RunCache
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 
 class RunTimers:

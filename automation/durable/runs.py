@@ -7,6 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.durable.open_runs import OpenRun, OpenRuns
 from automation.durable.operations import (
     RequestRejected,
@@ -18,9 +20,7 @@ from automation.durable.run_state import Execution
 from automation.durable.run_steps import awaited_callback, describe_steps, progress_of
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
-from automation.requesters import requester
-from automation.threads import BoundedExecutor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _T = TypeVar("_T")
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 
 class ThrottledRuns:

@@ -9,7 +9,7 @@ from automation.durable.invocation_slots import InvocationSlots
 from automation.durable.journal import Journal, Timer
 from automation.durable.run_cache import RunCache
 from automation.durable.wakeups import Wakeups
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 LOOKAHEAD_SECONDS: Final = 15.0
 """How far ahead a scan looks for timers."""

@@ -4,7 +4,7 @@ import heapq
 import itertools
 from collections.abc import Callable
 
-from kn_common.state_storage.system import REAL, System, Thread
+from kn_common.system import REAL, System, Thread
 
 Action = Callable[[], object]
 

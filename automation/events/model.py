@@ -477,7 +477,7 @@ class Invocation:
     deadline: datetime.datetime | None = None
     """The `deadlineAt` time, after which the response is no longer needed. None if not provided."""
     chain: Mapping[str, str] = field(default_factory=dict)
-    """The attributes of the event's chain, which a durable run passes on. See `automation.calls.chains`."""
+    """The event's chain, which a durable run passes on. See `automation.invocations.chains`."""
 
 
 @dataclass(frozen=True, kw_only=True)

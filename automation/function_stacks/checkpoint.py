@@ -15,7 +15,7 @@ from components.declarations import Component, Resource
 from kn_common.state_storage.errors import CheckpointRefused
 from kn_common.state_storage.stack_files import checkpoint_version
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 Json = dict[str, Any]
 

@@ -20,7 +20,7 @@ from automation.functions.state import FunctionState
 from automation.functions.status import status_of
 from automation.ports import DeploymentEngine, StackEntry
 from components import naming
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100

@@ -19,7 +19,7 @@ from kn_common.kubernetes_client.rest import (
     NotFound,
     Unreachable,
 )
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 Json = dict[str, Any]
 

@@ -4,7 +4,7 @@
   is the function's state as one line of JSON. The other outputs, such as phase, image and URL, are for users.
 - The record is replaced after the objects, so a failed creation or update leaves the old record. Deletions
   come last. If one fails, the record is new, the object is still in the state, and the deletion is pending.
-  Only a public address is deleted first. `automation/reconciler.py` finishes what is left.
+  Only a public address is deleted first. `automation/background/reconciler.py` finishes what is left.
 - A decision is valid only for the stack version that it was made on. If the stack has changed, the event is
   decided again.
 - Records stay small, because every update writes them. They hold 10 earlier revisions plus those that durable
@@ -22,7 +22,7 @@ from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, record_output
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, Snapshot, StackMoved
 from automation.settings import AutomationSettings
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _CONFLICT_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
 """Retry delays in seconds after another update has finished."""

@@ -36,7 +36,7 @@ from automation.functions.program import retain_applied_outputs
 from components.declarations import Program, Resource
 from kn_common.state_storage.stack_files import Storage, checkpoint_version
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 LEASE_SECONDS: Final = 12
 """Time after its last write during which an update blocks other processes."""

@@ -1,4 +1,4 @@
-"""The commands that the state machine returns and `automation.event_processor` executes."""
+"""The commands that the state machine returns and `automation.updates.event_processor` executes."""
 
 from dataclasses import dataclass
 

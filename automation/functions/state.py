@@ -529,7 +529,7 @@ class FunctionState:
     In images built by version 0.2.0, a request header can bypass the authentication of a public function.
     """
     probed: int | None = None
-    """Number of the latest deployment that has passed the probe of `automation.public_probe`."""
+    """Number of the latest deployment that has passed the probe of `automation.rollouts.public_probe`."""
     withdrawn: int | None = None
     """Number of the deployment that ran when the public address was withdrawn, see `access.is_withdrawn`."""
     interrupted: int | None = None

@@ -9,6 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
@@ -21,9 +23,7 @@ from automation.logs.sources import (
     sends_records,
 )
 from automation.logs.stored_logs import STORAGE_LAG_SECONDS, StoredLogSource
-from automation.requesters import requester
-from automation.threads import BoundedExecutor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 SEARCH_TIMEOUT_SECONDS: Final = 15.0
 """Timeout of a search. The lines found until then are returned."""

@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 from automation.builds.logs import Log, OpenLogs
+from automation.concurrency.requesters import requester
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
@@ -24,9 +25,8 @@ from automation.logs.sources import (
     sends_records,
 )
 from automation.logs.stored_logs import STORAGE_LAG_SECONDS, StoredLogSource
-from automation.requesters import requester
 from components import naming
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 PAUSE_SECONDS: Final = 0.5
 """Pause between two polls for one or two pods. It grows with the number of pods."""

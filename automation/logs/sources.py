@@ -14,7 +14,7 @@ from automation.logs.lines import SECOND, PodLine
 from automation.logs.sanitizer import LineCleaner, is_record_fragment
 from components.manifests import invocation_records
 from components.manifests.function import NUMBER
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 INITIAL_READ_BYTES: Final = 256 * 1024
 """Limit for the first read."""

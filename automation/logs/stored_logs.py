@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import now_ns
 from automation.ports import ObjectStore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 FOLDER: Final = "logs/"
 SPAN: Final = 300 * SECOND

@@ -14,7 +14,7 @@ from automation.events.model import FunctionId
 from automation.metering.intervals import Interval
 from automation.ports import Json
 from kn_common.kubernetes_client.pod_resources import pod_request
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _MIN_SECONDS: Final = 1
 """Kubernetes records whole seconds, so a shorter pod would not count at all."""

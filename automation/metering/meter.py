@@ -16,10 +16,10 @@ from automation.metering import intervals
 from automation.metering.intervals import Interval
 from automation.metering.lifetimes import Lifetime, PodLifetimes
 from automation.metering.records import HOUR, key_of, load_record, start_of_hour
-from automation.periodic_tasks import Isolated, ShouldStop
+from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
 from components.naming import USAGE
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 _STATUS_DELAY_SECONDS: Final = 10
 """Time that a node has to report a pod's start, before that second is counted."""

@@ -6,16 +6,16 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import takewhile
 from typing import Any, Final
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import InvalidEvent
 from automation.metering import intervals
 from automation.metering.intervals import Interval
 from automation.metering.records import HOUR, STORE_SECONDS, HourRecord, key_of, load_record, start_of_hour
 from automation.ports import ObjectStore
-from automation.requesters import requester
-from automation.threads import BoundedExecutor
 from components import stages
 from components.naming import USAGE
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 MAX_DAYS: Final = 100
 """The longest period. A report reads one object for each hour."""

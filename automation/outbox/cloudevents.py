@@ -13,7 +13,7 @@ from automation.events.model import FunctionId
 from automation.events.outbox_events import PREFIX, Kind, OutboxEvent, derive_event_id
 from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 from monitor.failures import Reason
 
 # The data of lifecycle events.

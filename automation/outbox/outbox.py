@@ -19,7 +19,7 @@ from automation.events.outbox_events import Kind, OutboxEvent
 from automation.functions.state import FunctionState
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from automation.outbox.sinks import MAX_DELAY_SECONDS, GuardedSink, Sinks, retry_delay
-from kn_common.state_storage.system import REAL, System, Thread
+from kn_common.system import REAL, System, Thread
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from automation.concurrency.threads import ThreadSafeCounter
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.outbox.cloudevents import Message, message
-from automation.threads import ThreadSafeCounter
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 
 _LOG: Final = logging.getLogger(__name__)
 

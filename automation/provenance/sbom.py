@@ -8,7 +8,7 @@ import json
 from typing import Final
 
 from automation.ports import ByteStream
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_SBOM_BYTES: Final = 9 * 1024 * 1024
 """Maximum size of an SBOM. The kubelet rotates container logs at 10 MiB."""

@@ -14,6 +14,8 @@ from typing import Any, Final
 
 from automation.builds.archive import Archive
 from automation.builds.entries import Entry
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.events.scan_policy import COMPLETE
@@ -29,11 +31,9 @@ from automation.provenance.chain import (
 from automation.provenance.sbom import read_scanner_log, validate_sbom
 from automation.provenance.signatures import sign_statement
 from automation.provenance.statements import build_statement
-from automation.requesters import requester
 from automation.settings import AutomationSettings
-from automation.threads import BoundedExecutor
 from components import stages
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 MAX_SEARCH_RESULTS: Final = 100
 """Maximum number of revisions in the result of one search."""

@@ -2,7 +2,7 @@
 
 Only a change that increases a function's usage is checked. A tenant that is above a lowered quota can
 therefore still deploy, shrink and delete its functions. Builds and Jobs wait in `BuildQueue` instead, and
-`service.event_quota` limits events.
+`service.events.event_quota` limits events.
 
 A preview must fit next to everything that its tenant uses. Production and the permanent stages must fit only
 next to each other, so previews never block them.
@@ -23,7 +23,7 @@ from automation.settings import AutomationSettings
 from automation.stage_expiries import Expiries
 from components import stages
 from components.settings.tenant_quotas import Quota
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 ReadUsage = Callable[[], Mapping[FunctionId, Amounts]]
 """Returns the recorded usage of a tenant's functions in all stages. Raises PlatformError."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from automation.events.model import FunctionId
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.periodic_tasks import Isolated
+from automation.periodic.periodic_tasks import Isolated
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
 

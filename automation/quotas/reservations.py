@@ -15,8 +15,8 @@ from typing import Final
 
 from automation.errors import PlatformError, StackBusy
 from automation.events.model import FunctionId
-from automation.task_leases import TaskCursor
-from kn_common.state_storage.system import System
+from automation.periodic.task_leases import TaskCursor
+from kn_common.system import System
 
 TASK: Final = "quota-reservations"
 TTL: Final = datetime.timedelta(minutes=5)

@@ -16,7 +16,7 @@ from automation.logs.lines import (
     timestamp_of,
 )
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
-from automation.periodic_tasks import Isolated
+from automation.periodic.periodic_tasks import Isolated
 from automation.runs.record import (
     FAILED,
     SUCCEEDED,

@@ -12,7 +12,7 @@ from automation.listings import MAX_SCANNED, tenant_prefixes
 from automation.ports import ObjectStore
 from automation.runs.record import reverse_timestamp
 from automation.runs.store import Query
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 WINDOW: Final = datetime.timedelta(days=1)
 _PREFIX: Final = "runs/dropped/"

@@ -14,13 +14,14 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from automation.concurrency.threads import FairSemaphore
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pod_status import last_container_exit
 from automation.functions.serialization import UnreadableRecord
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
-from automation.periodic_tasks import Isolated, map_in_context
+from automation.periodic.periodic_tasks import Isolated, map_in_context
 from automation.runs.batches import Origin, parse_entries, parse_event_ids
 from automation.runs.compat import (
     MAX_RECORDED_FAILURES,
@@ -33,8 +34,7 @@ from automation.runs.invocation_history import is_durable
 from automation.runs.pods import ListPods, Pod
 from automation.runs.record import FAILED, Entry, milliseconds, run_id
 from automation.runs.store import FAILURE_WINDOW, RunStore
-from automation.threads import FairSemaphore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 INTERVAL_SECONDS: Final = 10.0
 LOCAL_INTERVAL_SECONDS: Final = 1.0

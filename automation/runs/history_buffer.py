@@ -12,14 +12,14 @@ from itertools import groupby
 from typing import Final
 
 from automation import untrusted_json
+from automation.concurrency.threads import FairSemaphore
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
 from automation.runs.batches import Origin, parse_entries
 from automation.runs.invocation_records import MAX_INVOCATIONS, InvocationRecord, parse_sample
 from automation.runs.record import milliseconds
-from automation.threads import FairSemaphore
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 STORE_SECONDS: Final = 60.0
 """Interval at which a busy function's history is stored."""

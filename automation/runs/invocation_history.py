@@ -44,7 +44,7 @@ from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings
 from components.manifests import job_run
 from components.manifests.containers import plain_values
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 Json = Mapping[str, Any]
 

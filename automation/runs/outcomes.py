@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.events.model import FunctionId
 from automation.functions.rollback_evidence import Outcome, count_outcomes
-from automation.requesters import requester
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import CALL
 from automation.runs.store import Query, RunStore
-from automation.threads import BoundedExecutor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 CACHE_SECONDS: Final = 30.0
 """How long lists reuse a function's outcomes."""

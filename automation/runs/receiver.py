@@ -4,12 +4,13 @@ import datetime
 from collections.abc import Callable
 from typing import Final
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import sends_records
-from automation.periodic_tasks import Isolated, ShouldStop, map_in_context
-from automation.requesters import requester
+from automation.periodic.periodic_tasks import Isolated, ShouldStop, map_in_context
 from automation.runs.batches import Batch, Origin
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.failure_recorder import FailureRecorder
@@ -17,8 +18,7 @@ from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory, has_invocation_history
 from automation.runs.pods import ListPods, Peer, Pod, find_pod
 from automation.runs.store import Query, RunStore
-from automation.threads import BoundedExecutor
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 HISTORY_SECONDS: Final = 1.0
 """Interval at which buffered histories are checked."""

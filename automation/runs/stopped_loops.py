@@ -6,7 +6,7 @@ from typing import Final
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import LOOP_STOPPED
 from automation.runs.record import FAILURE_RESPONSE, Entry, TriggeringEvent
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 INTERVAL_SECONDS: Final = 15.0
 """A loop that branches is stopped at many events. One of them is recorded for each function and interval."""

@@ -10,12 +10,13 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.listings import MAX_SCANNED, Scan, read_names
 from automation.ports import ObjectStore
-from automation.requesters import requester
 from automation.runs import record
 from automation.runs.compat import MAX_EVENT_BYTES
 from automation.runs.record import (
@@ -27,9 +28,8 @@ from automation.runs.record import (
     Run,
     milliseconds,
 )
-from automation.threads import BoundedExecutor
 from components import stages
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100

@@ -2,7 +2,7 @@
 
 An expired stage keeps its expiry for `RETENTION`. During that time, it accepts only a deployment with a new
 time to live, and anything else that appears in it is deleted. So neither a deployment that was already in
-progress nor a rollback can turn it into a permanent stage. `automation.event_admission` rejects such events.
+progress nor a rollback can turn it into a permanent stage. Admission rejects such events.
 """
 
 import asyncio
@@ -14,7 +14,8 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
-from automation.calls import delayed_events
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
 from automation.errors import PlatformError, StackBusy
 from automation.events.model import (
@@ -25,11 +26,10 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.types import TYPE_PREFIX
-from automation.periodic_tasks import Isolated, ShouldStop
-from automation.requesters import requester
+from automation.invocations import delayed_events
+from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
-from automation.threads import BoundedExecutor
 from components import naming
 
 EXPIRY_SECONDS: Final = 30.0

@@ -21,7 +21,7 @@ from typing import Any, Final
 import aiohttp
 import psutil
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
 from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.tenants import abuser, api

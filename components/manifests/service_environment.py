@@ -1,4 +1,4 @@
-"""The control plane's environment variables, which `service/settings.py` reads.
+"""The control plane's environment variables, which `service/config/settings.py` reads.
 
 Values with a default in the control plane are left out, so that each default is defined once.
 """

@@ -2,7 +2,7 @@
 
 A group is a frozen dataclass whose fields are made by `setting`. A field's key is the group's PREFIX and
 the field's name in camelCase: `RabbitmqSettings.cluster` is `rabbitmqCluster`. `stack_configuration` parses
-the keys, and `service.variables` the variables.
+the keys, and `service.config.variables` the variables.
 
 A field's docstring is the key's description in docs/reference/stack-keys.md. It can end with `Type: ...` and
 `Default: ...` lines if the generator cannot derive these from the declaration.

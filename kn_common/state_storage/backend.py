@@ -10,7 +10,7 @@ from typing import Protocol, runtime_checkable
 from kn_common.state_storage.errors import BackendError
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.pages import Part
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 
 class Backend(Protocol):

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 ATTRS_SUFFIX: Final = ".attrs"
 """Suffix of the attribute file that Pulumi's CLI writes for each file on `file://` backends."""

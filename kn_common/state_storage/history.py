@@ -13,7 +13,7 @@ from kn_common.state_storage.compression import EXTENSIONS, Compression
 from kn_common.state_storage.errors import CheckpointRefused
 from kn_common.state_storage.parallel_requests import ParallelRequests
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _ENTRY: Final = re.compile(r"(?P<base>.+)\.history\.json(\.gz|\.zst)?")
 

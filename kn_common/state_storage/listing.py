@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from kn_common.state_storage.backend import Backend
 from kn_common.state_storage.compression import EXTENSIONS
 from kn_common.state_storage.stack_names import StackRef, is_name
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 STACKS: Final = ".pulumi/stacks"
 CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")

@@ -13,7 +13,7 @@ from typing import Final
 
 from kn_common.state_storage.backend import Backend
 from kn_common.state_storage.errors import BackendError
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 LEASE_SECONDS: Final = 60.0
 """Maximum age in seconds of a lock file while its holder runs."""

@@ -24,7 +24,7 @@ from kn_common.state_storage.errors import BackendError, ConcurrentUpdateError, 
 from kn_common.state_storage.folder import ATTRS_SUFFIX
 from kn_common.state_storage.lock_leases import LEASE_SECONDS, Lease
 from kn_common.state_storage.stack_names import ORGANIZATION, StackRef
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _OWN_LOCKS: Final = set[str]()
 """File names of the locks that this process holds or is about to acquire, in any backend."""

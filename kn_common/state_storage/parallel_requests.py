@@ -5,7 +5,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Final
 
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _THREADS: Final = 32
 

@@ -28,7 +28,7 @@ from kn_common.state_storage.s3_cache import ObjectCache
 from kn_common.state_storage.s3_client import S3Client, is_absent, is_unsupported
 from kn_common.state_storage.s3_contention import IfMatch
 from kn_common.state_storage.s3_retries import ATTEMPTS, RETRY_MODE, error_code, send
-from kn_common.state_storage.system import REAL, System, Thread
+from kn_common.system import REAL, System, Thread
 
 CONNECT_TIMEOUT: Final = 5.0
 """Seconds to wait for a connection."""

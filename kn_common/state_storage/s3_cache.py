@@ -4,7 +4,7 @@ import hashlib
 from collections import OrderedDict
 from typing import Final
 
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _MAX_OBJECTS: Final = 64
 _MAX_BYTES: Final = 256 * 1024

@@ -24,7 +24,7 @@ from obstore.store import S3Store
 
 from kn_common.state_storage.pages import PAGE_SIZE
 from kn_common.state_storage.s3_retries import ATTEMPTS, error_code
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 if TYPE_CHECKING:
     from obstore import GetOptions, PutMode  # These exist only for type checkers.

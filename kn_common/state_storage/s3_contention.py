@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from botocore.exceptions import ClientError
 
 from kn_common.state_storage.s3_client import S3Client, is_unsupported
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 CREATED: Final = "If-None-Match"
 """Condition of writes that create an object."""

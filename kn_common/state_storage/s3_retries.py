@@ -6,7 +6,7 @@ from typing import Final
 from botocore.exceptions import ClientError, HTTPClientError
 from botocore.exceptions import ConnectionError as Unreachable
 
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 ATTEMPTS: Final = 4
 """Maximum number of attempts for a request. botocore waits up to a few seconds between them."""

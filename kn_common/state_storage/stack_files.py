@@ -30,7 +30,7 @@ from kn_common.state_storage.lock_leases import Lease
 from kn_common.state_storage.pages import oldest_first
 from kn_common.state_storage.parallel_requests import ParallelRequests
 from kn_common.state_storage.stack_names import StackRef, is_name
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 
 _META_KEY: Final = ".pulumi/meta.yaml"
 _META: Final = b"version: 1\n"

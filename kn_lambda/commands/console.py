@@ -8,7 +8,7 @@ from http import HTTPStatus
 from kn_lambda.client import connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
-from service.sign_in_links import VALID_MINUTES, create_link
+from service.auth.sign_in_links import VALID_MINUTES, create_link
 
 
 def console(args: Namespace, output: Output) -> None:

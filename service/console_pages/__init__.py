@@ -10,7 +10,8 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
-from automation.pending_plan_index import MAX_LIMIT, Query
+from automation.plans.pending_plan_index import MAX_LIMIT, Query
+from service.auth.sessions import Sessions
 from service.console.rendering import ASSETS, PREFIX
 from service.console_pages import (
     change,
@@ -27,10 +28,9 @@ from service.console_pages import (
 )
 from service.console_pages.responses import Console as Console
 from service.console_pages.responses import SharedQuery, error_page, is_navigation
-from service.errors import NotFound
-from service.rate_limits import FairRate
-from service.routing import Endpoint
-from service.sessions import Sessions
+from service.http.errors import NotFound
+from service.http.rate_limits import FairRate
+from service.routes.routing import Endpoint
 
 _COUNT_TIMEOUT_SECONDS: Final = 0.5
 

@@ -17,11 +17,11 @@ from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import format_value
 from automation.events.json_text import to_json_text
 from automation.events.types import TYPES
-from service import strict_json
-from service.cloudevents import STRUCTURED_HEADERS
 from service.console_pages.responses import Console, redirect_to
-from service.event_handler import EventResponse
-from service.routing import Endpoint
+from service.events.event_handler import EventResponse
+from service.http import strict_json
+from service.http.cloudevents import STRUCTURED_HEADERS
+from service.routes.routing import Endpoint
 
 SOURCE: Final = "console"
 """The `source` attribute of events from the console."""

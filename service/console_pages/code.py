@@ -24,14 +24,14 @@ from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
 from kn_common import textfiles
+from service.auth.tenant_scope import select_tenant
 from service.console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
 from service.console_pages.change import event_from_form, plan_page, result_page, send_for_reply
 from service.console_pages.responses import Console, redirect_to
-from service.errors import NotFound
+from service.http.errors import NotFound
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 PATH: Final = "/console/functions/{third_party_id}/{parser_id}/code"
 MAX_EDITABLE_BYTES: Final = 256 * 1024

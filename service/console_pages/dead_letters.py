@@ -25,11 +25,11 @@ from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.functions.texts import with_subject
 from automation.runs.record import CALL, FAILED
 from automation.runs.store import MAX_LIMIT, Query
+from service.auth.data_access import DataAccess
+from service.auth.sessions import SCHEME
 from service.console_pages.responses import Console, redirect_to
-from service.data_access import DataAccess
-from service.errors import AccessDenied, NotFound
-from service.routing import Endpoint
-from service.sessions import SCHEME
+from service.http.errors import AccessDenied, NotFound
+from service.routes.routing import Endpoint
 
 Json = Mapping[str, Any]
 

@@ -13,20 +13,20 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import schemas
-from automation.calls.event_routes import parse_event_types
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
+from automation.invocations.event_routes import parse_event_types
 from automation.runs.record import run_id
-from service import strict_json
 from service.console.event_form import Form, fields_of, invocation_data
 from service.console_pages.change import event_from_form, plan_page, reply_data, send_event, send_for_reply
 from service.console_pages.responses import Console, problems_of
-from service.errors import NotFound
-from service.routing import Endpoint
+from service.http import strict_json
+from service.http.errors import NotFound
+from service.routes.routing import Endpoint
 
 PATH: Final = "/console/events"
 FIELDS: Final = "fields"

@@ -14,28 +14,28 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.calls.event_routes import EventRoute
-from automation.calls.statistics import HOURS
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
-from automation.function_secrets import secret_name_of
 from automation.functions import time_texts
 from automation.functions.conditions import Reason
 from automation.functions.failure_groups import group_failures
 from automation.functions.status import status_of
+from automation.invocations.event_routes import EventRoute
+from automation.invocations.statistics import HOURS
 from automation.runs.record import DURABLE, JOB
+from automation.secrets.function_secrets import secret_name_of
+from service.auth.data_access import DataAccess
 from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.function_list import load_day_statistics
 from service.console_pages.function_log import RecentLines
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import MAX_RECENT_RUNS, load_runs
 from service.console_pages.source_excerpts import lines_at
-from service.data_access import DataAccess
 from service.rest.builds import get_requested_build
 from service.rest.functions import get_replay_test, require_function
 from service.rest.parameters import function_from_path
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 FUNCTION_PATH: Final = "/console/functions/{third_party_id}/{parser_id}"
 

@@ -10,15 +10,15 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.calls.statistics import DailyCounts, HourlyCounts
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions.conditions import Level
+from automation.invocations.statistics import DailyCounts, HourlyCounts
+from service.auth.data_access import DataAccess
 from service.console_pages.responses import Console, SharedQuery, page_after, without_empty
-from service.data_access import DataAccess
 from service.rest import functions
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 PATH: Final = "/console"
 PAGE_SIZE: Final = 100

@@ -11,8 +11,8 @@ from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine, parse_message
 from automation.logs.queries import FunctionLogs, Query
 from automation.runs.record import run_id
+from service.auth.data_access import DataAccess
 from service.console_pages.responses import SharedQuery
-from service.data_access import DataAccess
 
 MAX_SHOWN_LINES: Final = 100
 """Maximum number of lines on a page. `kn-lambda logs` shows all lines."""

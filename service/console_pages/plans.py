@@ -7,11 +7,11 @@ from starlette.responses import Response
 
 from automation.errors import PlanOutdated, PlatformError
 from automation.functions import approval_policy
-from automation.pending_plan_index import Query
+from automation.plans.pending_plan_index import Query
 from service.console_pages.responses import Console, page_after, redirect_to, without_empty
-from service.errors import NotFound
+from service.http.errors import NotFound
 from service.rest import plans
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 LIST_PATH: Final = "/console/plans"
 PLAN_PATH: Final = "/console/plans/{plan_id}"

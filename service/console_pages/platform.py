@@ -8,7 +8,7 @@ from automation.functions.build_queue import BuildQueue
 from service import VERSION
 from service.console_pages.function_list import load_day_statistics
 from service.console_pages.responses import Console
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 
 def endpoints(console: Console) -> list[Endpoint]:

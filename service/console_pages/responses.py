@@ -15,8 +15,8 @@ from automation.errors import PlatformError
 from automation.functions.conditions import Condition
 from service.console.rendering import render
 from service.dependencies import ServiceDependencies
-from service.errors import NotIdentified, Unauthorized, error_headers
-from service.responses import HTMLResponse
+from service.http.errors import NotIdentified, Unauthorized, error_headers
+from service.http.responses import HTMLResponse
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
 _TITLES: Final = {403: "Access denied", 404: "Not found", 429: "Too many requests"}

@@ -33,14 +33,14 @@ from automation.runs.record import (
     milliseconds,
 )
 from automation.runs.store import MAX_LIMIT, Query
+from service.auth.data_access import DataAccess
+from service.clients.dead_letter_client import find_dead_letter
 from service.console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
 from service.console_pages.function_log import LogLine, to_log_line
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to
 from service.console_pages.source_excerpts import failed_lines, step_lines
-from service.data_access import DataAccess
-from service.dead_letter_client import find_dead_letter
-from service.errors import StateConflict
+from service.http.errors import StateConflict
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
 from service.rest.runs import (
@@ -52,7 +52,7 @@ from service.rest.runs import (
     retry_run,
     run_details,
 )
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 LIST_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/runs"
 RUN_PATH: Final = "/console/runs/{run_id}"

@@ -7,13 +7,13 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import requesters
+from automation.concurrency import requesters
+from service.auth.sessions import COOKIE, SESSION_SECONDS, Sessions, require_same_origin
+from service.auth.tokens import READ
 from service.console_pages.responses import Console, redirect_to, sign_in_form
-from service.errors import AccessDenied, Unauthorized
-from service.rate_limits import FairRate
-from service.routing import Endpoint
-from service.sessions import COOKIE, SESSION_SECONDS, Sessions, require_same_origin
-from service.tokens import READ
+from service.http.errors import AccessDenied, Unauthorized
+from service.http.rate_limits import FairRate
+from service.routes.routing import Endpoint
 
 SIGN_IN: Final = "/console/sign-in"
 SIGN_OUT: Final = "/console/sign-out"

@@ -10,14 +10,14 @@ from starlette.responses import Response
 
 from automation.logs.lines import SECOND
 from components.stages import split_tenant
+from service.auth.data_access import DataAccess
 from service.console.trace_bars import build_chart
 from service.console_pages.function_log import to_log_line
 from service.console_pages.responses import Console
-from service.data_access import DataAccess
-from service.errors import NotFound
+from service.http.errors import NotFound
 from service.rest.runs import get_requested_run
 from service.rest.traces import describe_trace
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 _BEFORE: Final = datetime.timedelta(minutes=10)
 _AFTER: Final = datetime.timedelta(hours=1)

@@ -15,7 +15,7 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.ingress import Ingress
 from automation.consumer.replica import Replica
@@ -23,13 +23,13 @@ from components.event_paths import ACCEPTED_HEADER
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
 from service.consumer.small_events import SmallEventMiddleware
-from service.health import Health
-from service.middleware import create_application
-from service.request_body import ByteBudget
+from service.events.sent_events import parse_sent_event
+from service.http.request_body import ByteBudget
 from service.route_policy import CONSUMER_ROUTES
-from service.routing import Endpoint, build_routes
-from service.sent_events import parse_sent_event
-from service.server import run
+from service.routes.routing import Endpoint, build_routes
+from service.servers.health import Health
+from service.servers.middleware import create_application
+from service.servers.server import run
 
 _YOUNG_OBJECTS: Final = 20_000
 

@@ -14,9 +14,9 @@ from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.string_formats import Syntax
 from components import naming
+from service.config.http_settings import ProgramSettings, read_http
+from service.config.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, Variables
 from service.dead_letters.settings import IN_FLIGHT_BYTES, read_server
-from service.http_settings import ProgramSettings, read_http
-from service.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, Variables
 
 
 def _is_webhook_table(text: str) -> bool:

@@ -12,15 +12,15 @@ from typing import Final
 
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
 from automation.consumer.ingress import Ingress
 from automation.errors import PlatformError, Saturated
 from automation.events.trace_context import CORRELATION_HEADER
 from components.event_paths import ACCEPTED_HEADER
-from service.errors import error_response
-from service.middleware import SECURITY_HEADERS, RequestMetrics
-from service.request_context import TRACE_HEADER, create_request_context
-from service.sent_events import parse_sent_event
+from service.events.sent_events import parse_sent_event
+from service.http.errors import error_response
+from service.http.request_context import TRACE_HEADER, create_request_context
+from service.servers.middleware import SECURITY_HEADERS, RequestMetrics
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""

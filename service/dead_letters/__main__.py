@@ -7,7 +7,7 @@ import sys
 
 from service.dead_letters.app import create_app
 from service.dead_letters.settings import read
-from service.server import run
+from service.servers.server import run
 
 if __name__ == "__main__":
     sys.exit(run(read, create_app))

@@ -30,16 +30,16 @@ from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_event import parse_http_event
+from service.auth.sessions import Sessions
+from service.auth.tokens import Tokens
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings
-from service.health import Health
+from service.http.request_body import ByteBudget
 from service.logs import fields
-from service.middleware import RequestMetrics, create_application
-from service.request_body import ByteBudget
 from service.route_policy import DEAD_LETTER_ROUTES
-from service.routing import Endpoint, build_routes
-from service.sessions import Sessions
-from service.tokens import Tokens
+from service.routes.routing import Endpoint, build_routes
+from service.servers.health import Health
+from service.servers.middleware import RequestMetrics, create_application
 
 AGE_BUCKETS: Final = (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600, 7 * 24 * 3600)
 """Histogram buckets in seconds. They go up to a week, after which dead letters expire."""

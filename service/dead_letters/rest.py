@@ -34,18 +34,18 @@ from automation.events.model import Event, Invocation, JobStart
 from automation.events.parser import MUTATING_TYPES, is_custom_type
 from components.manifests.function import START_EVENT
 from components.settings.token_rules import DEPLOY, OPERATE
-from service import routing
-from service.authorization import required_permission
-from service.cloudevents import read as read_event
-from service.errors import AccessDenied, NotFound
-from service.request_body import read_object
-from service.request_context import create_request_context
-from service.responses import JSONResponse
+from service.auth.sessions import PERMISSIONS_HEADER, Sessions
+from service.auth.tenant_scope import select_tenant
+from service.auth.tokens import RIGHTS, Holder
+from service.http.cloudevents import read as read_event
+from service.http.errors import AccessDenied, NotFound
+from service.http.request_body import read_object
+from service.http.request_context import create_request_context
+from service.http.responses import JSONResponse
 from service.route_policy import RoutePolicy
-from service.routing import Endpoint
-from service.sessions import PERMISSIONS_HEADER, Sessions
-from service.tenant_scope import select_tenant
-from service.tokens import RIGHTS, Holder
+from service.routes import routing
+from service.routes.authorization import required_permission
+from service.routes.routing import Endpoint
 
 _DEFAULT_LIST_COUNT: Final = 50
 _DEFAULT_REPLAY_COUNT: Final = 10

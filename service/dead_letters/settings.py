@@ -13,8 +13,8 @@ from automation.dead_letters.manager import ReplayPolicy
 from automation.dead_letters.rabbitmq import RabbitmqSettings
 from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.size_limits import MAX_MESSAGE_BYTES
-from service.http_settings import ProgramSettings, read_http
-from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
+from service.config.http_settings import ProgramSettings, read_http
+from service.config.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 
 MAX_STORE_RETRY_SECONDS: Final = 25.0
 """How long storing an event is retried before its sender gets an error.

@@ -21,10 +21,11 @@ from automation.provenance.chain import digest_hex
 from automation.provenance.signatures import PAYLOAD_TYPE
 from automation.provenance.store import ProvenanceQueries
 from components import stages
-from service.cloudevents import Received, parse_received, reply_body
+from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
-from service.errors import NotFound, StateConflict
-from service.responses import JSONResponse
+from service.http.cloudevents import Received, parse_received, reply_body
+from service.http.errors import NotFound, StateConflict
+from service.http.responses import JSONResponse
 from service.rest import parameters
 from service.rest.logs import (
     END,
@@ -35,8 +36,7 @@ from service.rest.logs import (
     parse_last_event_id,
 )
 from service.rest.parameters import function_from_path, parameter_errors, revision_from_path
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 _LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 

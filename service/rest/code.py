@@ -11,16 +11,16 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from automation.builds.uploads import MAX_CONCURRENT_TRANSFERS, CodeArchive
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import FairSemaphore
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import format_value
 from automation.ports import ObjectLocation
-from automation.requesters import requester
 from automation.source import archives
-from automation.threads import FairSemaphore
-from service.errors import BodyTimeout, NotFound, PayloadTooLarge
-from service.responses import JSONResponse
+from service.http.errors import BodyTimeout, NotFound, PayloadTooLarge
+from service.http.responses import JSONResponse
 from service.rest.parameters import function_from_path, revision_from_path
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 CODE_PATH: Final = "/functions/{third_party_id}/{parser_id}/code/{sha256}"
 

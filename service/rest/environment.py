@@ -13,18 +13,18 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.backlogs import DeliveryReport
+from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected
-from automation.requesters import PLATFORM, acting_as
+from automation.status.backlogs import DeliveryReport
 from components import stages
 from service import VERSION
 from service.dependencies import ServiceDependencies
-from service.responses import JSONResponse
-from service.routing import Endpoint
+from service.http.responses import JSONResponse
+from service.routes.routing import Endpoint
 
 CACHE_SECONDS: Final = 5.0
 """How long a check's result is cached, because each check sends an event to the Broker."""

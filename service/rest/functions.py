@@ -14,25 +14,25 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.audit_log import AuditEntry
 from automation.background.restoration import Restoration
+from automation.concurrency.requesters import requester
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import OBJECT_NAME, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
-from automation.live_status import LiveStatus
-from automation.requesters import requester
-from service.data_access import DataAccess
+from automation.outbox.audit_log import AuditEntry
+from automation.status.live_status import LiveStatus
+from service.auth.data_access import DataAccess
+from service.auth.tenant_scope import select_tenant
+from service.auth.token_creators import UNNAMED
 from service.dependencies import ServiceDependencies
-from service.errors import NotFound
-from service.responses import JSONResponse
+from service.http.errors import NotFound
+from service.http.responses import JSONResponse
+from service.http.throttle import Throttle
 from service.rest import parameters
 from service.rest.parameters import function_from_path
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
-from service.throttle import Throttle
-from service.token_creators import UNNAMED
+from service.routes.routing import Endpoint
 
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 

@@ -26,15 +26,15 @@ from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import LogBatch, Query
-from service.data_access import DataAccess
+from service.auth.data_access import DataAccess
 from service.dependencies import ServiceDependencies
-from service.errors import NotAcceptable, NotFound
-from service.health import Health
-from service.responses import JSONResponse
+from service.http.errors import NotAcceptable, NotFound
+from service.http.responses import JSONResponse
+from service.http.throttle import Throttle
 from service.rest import parameters
 from service.rest.parameters import MAX_REVISION, function_from_path
-from service.routing import Endpoint
-from service.throttle import Throttle
+from service.routes.routing import Endpoint
+from service.servers.health import Health
 
 MAX_LINES: Final = 10_000
 MAX_SECONDS: Final = 30 * 24 * 3600

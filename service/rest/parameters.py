@@ -12,8 +12,8 @@ from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.events.trace_context import correlation_id
-from service.errors import NotFound
-from service.responses import JSONResponse
+from service.http.errors import NotFound
+from service.http.responses import JSONResponse
 
 CORRELATION_ID: Final = Syntax(
     "1 to 128 printable ASCII characters without spaces", lambda text: correlation_id(text) is not None

@@ -9,8 +9,8 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import large_payloads
 from automation.app import Automation
+from automation.concurrency import large_payloads
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import Fields, format_value
 from automation.events.function_ids import TENANT_ID
@@ -18,20 +18,20 @@ from automation.events.model import Event, FunctionId, Reply, Sender
 from automation.events.string_formats import PLAN_ID, Syntax
 from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutcome
 from automation.functions.plan_model import PendingApproval
-from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
-from automation.secret_changes import SecretChange, Status
-from automation.secret_rotation import restart_event
+from automation.plans.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
+from automation.secrets.secret_changes import SecretChange, Status
+from automation.updates.secret_rotation import restart_event
 from components import stages
-from service.cloudevents import read_stored, reply_body
+from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
-from service.errors import NotFound
-from service.request_body import read_object
-from service.request_context import RequestContext
-from service.responses import JSONResponse
+from service.http.cloudevents import read_stored, reply_body
+from service.http.errors import NotFound
+from service.http.request_body import read_object
+from service.http.request_context import RequestContext
+from service.http.responses import JSONResponse
 from service.rest import parameters
-from service.routing import Endpoint
-from service.temporary_only import require_temporary
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
+from service.routes.temporary_only import require_temporary
 
 MAX_REASON_CHARACTERS: Final = 2048
 

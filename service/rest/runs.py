@@ -13,9 +13,9 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import large_payloads, untrusted_json
+from automation import untrusted_json
 from automation.app import Automation
-from automation.calls.responses import MIN_ERROR_STATUS, as_entry, response_json
+from automation.concurrency import large_payloads
 from automation.dead_letters import display
 from automation.durable.compatibility import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
 from automation.durable.operations import RequestRejected
@@ -23,27 +23,28 @@ from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import Invocation
 from automation.events.string_formats import Syntax
+from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, response_json
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.periodic_tasks import RUNS
+from automation.periodic.periodic_tasks import RUNS
 from automation.runs.invocation_history import RunFilter
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_lines, redact_response, redact_steps
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
-from service import dead_letter_client
-from service.cloudevents import STRUCTURED_HEADERS, read
-from service.data_access import DataAccess
+from service.auth.data_access import DataAccess
+from service.auth.tenant_scope import select_tenant
+from service.clients import dead_letter_client
 from service.dependencies import ServiceDependencies
-from service.errors import NotFound, StateConflict
-from service.request_body import read_object
-from service.request_context import RequestContext
-from service.responses import JSONResponse
+from service.http.cloudevents import STRUCTURED_HEADERS, read
+from service.http.errors import NotFound, StateConflict
+from service.http.request_body import read_object
+from service.http.request_context import RequestContext
+from service.http.responses import JSONResponse
 from service.rest import parameters
 from service.rest.failure_lines import LOG_TIMEOUT_SECONDS, MAX_LOG_DELAY, with_failure_lines
 from service.rest.logs import log_response
 from service.rest.parameters import function_from_path
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _PROGRESS_LINES: Final = 200

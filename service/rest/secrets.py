@@ -9,23 +9,23 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import secret_values
 from automation.errors import ApprovalPending, InvalidEvent
 from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ID
 from automation.events.function_spec.env import VARIABLE_NAME
 from automation.events.model import FunctionId
 from automation.events.string_formats import PLAN_ID
-from automation.function_secrets import FunctionSecrets, secret_name_of, shared_owner
-from automation.secret_changes import Restart, SecretChange, Status
-from automation.secret_rotation import SecretRotation
+from automation.secrets import secret_values
+from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
+from automation.secrets.secret_changes import Restart, SecretChange, Status
+from automation.updates.secret_rotation import SecretRotation
+from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
-from service.errors import NotFound
-from service.request_body import read_object
-from service.responses import JSONResponse
+from service.http.errors import NotFound
+from service.http.request_body import read_object
+from service.http.responses import JSONResponse
 from service.rest.parameters import function_from_path, is_dry_run
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 PATH: Final = "/functions/{third_party_id}/{parser_id}/secrets"
 SHARED_PATH: Final = "/tenants/{third_party_id}/secrets"

@@ -8,11 +8,11 @@ from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ID
 from automation.stages.manager import StageManager
 from components import stages
-from service.errors import NotFound
-from service.responses import JSONResponse
+from service.auth.tenant_scope import select_tenant
+from service.http.errors import NotFound
+from service.http.responses import JSONResponse
 from service.rest import parameters
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 
 def endpoints(manager: StageManager) -> list[Endpoint]:

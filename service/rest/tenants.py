@@ -9,14 +9,14 @@ from starlette.responses import Response
 from automation.events.field_readers import parse_time
 from automation.events.function_ids import NAME
 from automation.events.string_formats import Syntax
-from automation.tenant_usage import read_usage
+from automation.status.tenant_usage import read_usage
 from components import stages
 from components.settings.tenant_quotas import Quota
+from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
-from service.responses import JSONResponse
+from service.http.responses import JSONResponse
 from service.rest import parameters
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
+from service.routes.routing import Endpoint
 
 _TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
 

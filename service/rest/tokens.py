@@ -7,22 +7,22 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.audit_log import AuditEntry, AuditLog
 from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value
 from automation.events.function_ids import NAME, SCOPE
+from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.stored_tokens import StoredToken, StoredTokens, find_descendants
 from components import stages
 from components.settings.token_rules import NAME_ALLOWED, RIGHTS, digest_of, is_name
-from service.errors import AccessDenied, NotFound
-from service.request_body import read_object
-from service.responses import JSONResponse
+from service.auth.tenant_scope import select_tenant
+from service.auth.token_creators import UNNAMED, Creators
+from service.auth.token_proofs import find_token_id, generate_token, stored_hash
+from service.auth.tokens import Holder, Tokens
+from service.http.errors import AccessDenied, NotFound
+from service.http.request_body import read_object
+from service.http.responses import JSONResponse
 from service.rest import parameters
-from service.routing import Endpoint
-from service.tenant_scope import select_tenant
-from service.token_creators import UNNAMED, Creators
-from service.token_proofs import find_token_id, generate_token, stored_hash
-from service.tokens import Holder, Tokens
+from service.routes.routing import Endpoint
 
 _EXAMPLE: Final = '{"name": "ci", "rights": ["deploy"], "tenant": "acme"}'
 _FIELDS: Final = ("name", "rights", "tenant", "temporary_only")

@@ -10,11 +10,11 @@ from automation.app import Automation
 from automation.runs.record import CALL, RUNNING, WAITING, Run
 from automation.runs.trace_tree import build_tree
 from automation.runs.traces import find_trace
-from service.data_access import DataAccess
+from service.auth.data_access import DataAccess
 from service.dependencies import ServiceDependencies
-from service.responses import JSONResponse
+from service.http.responses import JSONResponse
 from service.rest.runs import get_requested_run
-from service.routing import Endpoint
+from service.routes.routing import Endpoint
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:

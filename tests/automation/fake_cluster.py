@@ -3,7 +3,7 @@
 import pickle
 
 from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.fakes import Fake
 
 

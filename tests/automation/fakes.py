@@ -7,9 +7,9 @@ import json
 import threading
 from collections import Counter
 
-from automation.calls.responses import FunctionResponse
 from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
+from automation.invocations.responses import FunctionResponse
 from tests.automation import factories
 
 START_EPOCH = 1_769_860_800  # seconds since 1970

@@ -8,13 +8,13 @@ from fnmatch import fnmatch
 from typing import IO
 
 from automation.errors import DependencyUnavailable, SourceNotFound
+from automation.periodic.task_leases import Position
 from automation.ports import ByteStream, LiveLog, ObjectLocation
-from automation.secret_values import Data
+from automation.secrets.secret_values import Data
 from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
-from automation.task_leases import Position
 from components import naming, stages
 from components.manifests import iam
 from tests.automation.fakes import Fake

@@ -2,10 +2,10 @@
 
 import pytest
 
-from automation.audit_log import AuditEntry
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.function_ids import tenant_of
 from automation.events.outbox_events import Kind
+from automation.outbox.audit_log import AuditEntry
 from tests.automation.outbox_harness import EmittingWorld, validated_data
 
 

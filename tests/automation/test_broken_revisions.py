@@ -10,7 +10,7 @@ import pytest
 from automation.events.configuration import Configuration, Durable, RolloutPolicy
 from automation.events.model import FunctionPromote
 from automation.functions.inputs import ServiceLost
-from automation.rollout_watcher import service_observation
+from automation.rollouts.rollout_watcher import service_observation
 from components.settings.functions import FunctionSettings
 from local.emulator.serving.statuses import resolve_targets, route_status, service_status
 from tests.automation.test_public_access import ANONYMOUS, IMAGE, TOKEN_A, Site

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
-from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
 from automation.functions.duplicates import DUPLICATE_CACHE_SECONDS
+from automation.updates.event_queues import EventQueues
 from tests.automation.factories import at, delete, dry, start, with_meta
 from tests.automation.tables import cases, expect_error
 

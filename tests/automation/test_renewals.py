@@ -8,8 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation import renewals
 from automation.assembly import create_reconciler
+from automation.background import renewals
 from automation.compat.replicas import Replica
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Public, Schedule

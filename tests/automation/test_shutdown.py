@@ -8,8 +8,8 @@ import pytest
 
 from automation.app import Automation
 from automation.builds.queries import Query
+from automation.concurrency.resources import Resources
 from automation.errors import DependencyUnavailable
-from automation.resources import Resources
 from tests.waiting import eventually_async
 
 

@@ -12,15 +12,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
+from automation.concurrency.requesters import ANONYMOUS, OPERATOR, PLATFORM, acting_as, requester
+from automation.concurrency.threads import BoundedExecutor, FairSemaphore
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.serialization import UnreadableRecord
-from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks
-from automation.requesters import ANONYMOUS, OPERATOR, PLATFORM, acting_as, requester
-from automation.task_leases import TaskLease
-from automation.threads import BoundedExecutor, FairSemaphore
+from automation.periodic.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks
+from automation.periodic.task_leases import TaskLease
 from kn_common.state_storage.locks import process_identity
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.conftest import Clock
 from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.tables import cases, expect_error

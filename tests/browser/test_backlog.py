@@ -2,8 +2,8 @@
 
 from unittest.mock import Mock
 
-from automation.backlogs import DeliveryReport
 from automation.functions.backlog import Backlog
+from automation.status.backlogs import DeliveryReport
 from tests.browser.pages import MARKS, accessibility_violations, check_layout, serving, signed_in
 from tests.service.rest_harness import RestHarness
 

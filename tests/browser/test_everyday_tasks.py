@@ -3,7 +3,7 @@
 import time
 
 from automation.events.model import FunctionId
-from service.sign_in_links import create_link
+from service.auth.sign_in_links import create_link
 from tests.browser.pages import MARKS, PHONE, accessibility_violations, fixture, serving, signed_in
 from tests.service.durable_helpers import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
 from tests.service.rest_harness import TOKEN, client_of

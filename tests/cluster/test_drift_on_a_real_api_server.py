@@ -15,8 +15,8 @@ from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
 from automation.app import Automation
 from automation.events.configuration import Configuration
 from automation.events.model import EventMeta, FunctionDeploy, FunctionId, ServiceDelete
+from automation.periodic.task_leases import Position
 from automation.settings import AutomationSettings
-from automation.task_leases import Position
 from components import naming
 from components.settings.drift import DriftSettings
 from tests.automation.memory_stores import MemoryStore

@@ -7,10 +7,10 @@ import pytest
 from components.broker import Broker, BrokerArgs
 from components.manifests.function import START_EVENT
 from components.settings import EVENT_TYPES
+from service.config.settings import read as read_service
 from service.consumer.settings import read as read_consumer
 from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
 from service.dead_letters.settings import read as read_sink
-from service.settings import read as read_service
 from tests.components.manifest_assertions import RESTRICTED, labels, secret_at, that, variables
 from tests.components.pulumi_mocks import declare, environment, environment_with, is_secret
 

@@ -3,7 +3,7 @@
 import pytest
 
 from components.settings import SettingsError
-from service.settings import read
+from service.config.settings import read
 from tests.components.manifest_assertions import labels, that
 from tests.components.netpol import OURS, Pod, allows
 from tests.components.pulumi_mocks import environment, parse

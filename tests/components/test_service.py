@@ -8,7 +8,7 @@ from automation.events.configuration import RolloutPolicy
 from components.manifests.metadata import platform_labels
 from components.manifests.service import VERSION_LABEL
 from components.version import VERSION
-from service.settings import read
+from service.config.settings import read
 from tests.components.examples import ECR
 from tests.components.manifest_assertions import RESTRICTED, at, labels, secret_at, that, variables
 from tests.components.pulumi_mocks import environment, environment_with

@@ -6,8 +6,8 @@ from automation import schemas
 from automation.errors import InvalidEvent
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import TYPES
-from service import strict_json
 from service.console.event_form import Form, fields_of, invocation_data
+from service.http import strict_json
 
 TYPE_PREFIX = "io.knative.lambda."
 TYPE_VERSIONS = [(name, version) for name in ACCEPTED_TYPES for version in TYPES[name].versions]

@@ -24,11 +24,11 @@ from components.manifests.function import start_trigger
 from components.naming import function_name
 from local.emulator.addresses import Addresses
 from local.emulator.ports import FIXED_PORTS
-from service import errors as http_errors
-from service import strict_json
-from service.cloudevents import decode
-from service.errors import error_response
-from service.request_context import create_request_context
+from service.http import errors as http_errors
+from service.http import strict_json
+from service.http.cloudevents import decode
+from service.http.errors import error_response
+from service.http.request_context import create_request_context
 from tests.docs.pages import blocks, code_spans, first_cells, read_page, rows, section
 
 EVENTS = read_page("reference/event-api.md") + read_page("reference/event-types.md")

@@ -6,10 +6,10 @@ from components.manifests.function_variables import RESERVED
 from monitor import settings as monitor_settings
 from runtimes.python.wrapper import settings as wrapper_settings
 from runtimes.python.wrapper import tracing
-from service import settings as service_settings
+from service.config import settings as service_settings
+from service.config.variables import SettingsError
 from service.consumer import settings as consumer_settings
 from service.dead_letters import settings as dead_letter_settings
-from service.variables import SettingsError
 from tests.docs.pages import first_cells, read_page, rows, section
 
 SETTINGS = read_page("reference/environment-variables.md")

@@ -7,7 +7,7 @@ import pytest
 
 from components.settings import token_rules
 from doctor import token_creators
-from service.token_creators import holder_of_line
+from service.auth.token_creators import holder_of_line
 from tests.doctor.test_checks import cluster, format_findings, make_object
 
 LINE = "deployer-0123456789 name=dan rights=deploy"

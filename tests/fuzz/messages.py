@@ -5,9 +5,10 @@ from pathlib import Path
 
 from automation.errors import InvalidEvent
 from automation.events.parser import parse
-from service.cloudevents import decode, decode_batch, is_batch
-from service.errors import InvalidSignature
-from service.event_signatures import Signatures, SignatureSettings
+from service.auth.event_signatures import Signatures
+from service.config.http_settings import SignatureSettings
+from service.http.cloudevents import decode, decode_batch, is_batch
+from service.http.errors import InvalidSignature
 
 CORPUS = Path(__file__).parent / "corpus"
 

@@ -15,7 +15,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.proxies import Endpoint
 from kn_lambda.settings import Settings
 from service import VERSION
-from service.errors import NotFound, raise_routing_error
+from service.http.errors import NotFound, raise_routing_error
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
     CALL,

@@ -10,11 +10,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.calls.function_events import check_event
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
 from automation.events.model import FunctionId
 from automation.events.types import TYPES
+from automation.invocations.function_events import check_event
 from kn_lambda import EmitError
 from kn_lambda.dev_router import Router
 from kn_lambda.platform_code import ROOT

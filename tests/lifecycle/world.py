@@ -8,14 +8,14 @@ from typing import NamedTuple
 
 from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
+from automation.background.reconciler import RECONCILER_SECONDS
 from automation.errors import PlatformError
 from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.description import describe
 from automation.functions.rollout_limits import FAILURE_GRACE
-from automation.reconciler import RECONCILER_SECONDS
-from automation.rollout_watcher import InvocationCounts, RolloutWatcher
+from automation.rollouts.rollout_watcher import InvocationCounts, RolloutWatcher
 from components.manifests.function import ROLLOUT
 from components.settings.tenants import TenantSettings
 from tests.lifecycle.events import FUNCTIONS, WAIT_SECONDS, create_build_result, create_event

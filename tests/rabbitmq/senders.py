@@ -2,7 +2,7 @@
 
 import json
 
-from automation.calls.routing_decisions import MEDIA_TYPE
+from automation.invocations.routing_decisions import MEDIA_TYPE
 from components.manifests.function import START_EVENT
 from tests.waiting import eventually
 

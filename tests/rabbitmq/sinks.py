@@ -46,7 +46,7 @@ class Forked:
             [
                 __name__,
                 "service.dead_letters.app",
-                "service.server",
+                "service.servers.server",
                 "automation.consumer.dispatcher",
                 "uvloop",
             ]

@@ -9,7 +9,7 @@ from functools import partial
 import httpx
 import pytest
 
-from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
+from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, TYPE
 from tests.rabbitmq.senders import (

@@ -9,7 +9,7 @@ from typing import Any
 
 from automation.runs.batches import MAX_BYTES, Batch, parse_batch
 from components.manifests import invocation_records
-from service.record_endpoint import INTERVAL_HEADER, POD_HEADER
+from service.endpoints.record_endpoint import INTERVAL_HEADER, POD_HEADER
 
 
 class RecordServer(ThreadingHTTPServer):

@@ -15,10 +15,10 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
 
-from automation.calls import messages
 from automation.events.json_text import to_json_text
 from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.parser import parse
+from automation.invocations import messages
 from local.emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS

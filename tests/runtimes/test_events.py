@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from automation.calls import messages
 from automation.events.parser import parse
+from automation.invocations import messages
 from tests.runtimes.conftest import deliver, only
 from tests.runtimes.process import EVENT, JSON, SPAN, TRACE, TRACEPARENT
 

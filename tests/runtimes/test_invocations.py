@@ -368,7 +368,7 @@ def test_default_decimal_context_applies(run):
 
 
 @by_language(
-    "said, expected",
+    "reported, expected",
     python=[
         ("'x', extra={'thing': object}", {"thing": "<class 'object'>"}),
         ("'odd \\ud800'", {"message": "odd \ud800"}),

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from automation.calls.custom_events import returned_events
-from automation.calls.start_events import TraceContext
 from automation.events.http_event import parse_http_event
+from automation.invocations.custom_events import returned_events
+from automation.invocations.start_events import TraceContext
 from service.console.starter_code import FOLDER as STARTERS
 from tests.runtimes.conftest import by_language, pypi
 from tests.runtimes.process import JSON, PERMANENT, TRACEPARENT, TRANSIENT

@@ -8,7 +8,7 @@ from urllib.parse import quote
 import httpx
 
 from service.app import AppSettings
-from service.rate_limits import Rate
+from service.http.rate_limits import Rate
 from tests.service.messages import with_headers
 
 if "sniffio" not in sys.modules and not importlib.util.find_spec("sniffio"):

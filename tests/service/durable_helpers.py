@@ -3,10 +3,10 @@
 import contextlib
 import json
 
-from automation.calls.responses import FunctionResponse
 from automation.durable.operations import RequestRejected
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
+from automation.invocations.responses import FunctionResponse
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.waiting import eventually_async
 

@@ -6,7 +6,7 @@ import time
 from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
-from service.http_settings import IdentitySettings
+from service.config.http_settings import IdentitySettings
 from tests.tinyserver import Response
 
 AUDIENCE = "console"

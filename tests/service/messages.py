@@ -6,9 +6,9 @@ import json
 import time
 
 from components.settings.event_signature_keys import signature_key
-from service.event_signatures import signed_content
+from service.auth.event_signatures import signed_content
 
-OLDER, NEWER = "network.notifi.lambda.", "io.knative.lambda."
+OLDER, TYPE_PREFIX = "network.notifi.lambda.", "io.knative.lambda."
 START, COMPLETE, FAILED = (f"{OLDER}build.{name}" for name in ("start", "complete", "failed"))
 DATA = {"third_party_id": "acme", "parser_id": "greeter"}
 BUILT = {**DATA, "status": "success", "image_uri": "f:1", "duration_ms": 42_000}
@@ -16,7 +16,7 @@ NOT_BUILT = {**DATA, "status": "failed", "reason": "oom", "duration_ms": 1000}
 TRACE_ID, SPAN_ID = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 TRACE = f"00-{TRACE_ID}-{SPAN_ID}-01"
 STRUCTURED, BATCH = "application/cloudevents+json", "application/cloudevents-batch+json"
-CALL, NOTICE, DELETE = f"{OLDER}parser.start", f"{OLDER}job.start", f"{NEWER}command.service.delete"
+CALL, NOTICE, DELETE = f"{OLDER}parser.start", f"{OLDER}job.start", f"{TYPE_PREFIX}command.service.delete"
 PLAN = "plan-" + "0f" * 16
 KEY = "whsec_" + base64.b64encode(b"k" * 32).decode()
 

@@ -10,10 +10,12 @@ from pathlib import Path
 from unittest.mock import Mock
 
 from automation.events.model import Reply
-from service import logs, request_body, server
+from service import logs
 from service.app import create_app
-from service.http_settings import read_http
-from service.variables import Variables
+from service.config.http_settings import read_http
+from service.config.variables import Variables
+from service.http import request_body
+from service.servers import server
 from tests.service.clients import settings_of_app
 
 ROOT = Path(__file__).parents[2]

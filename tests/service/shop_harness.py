@@ -9,12 +9,12 @@ import math
 import time
 from dataclasses import replace
 
-from automation.calls.responses import FunctionResponse
-from automation.calls.statistics import DailyCounts, History, HourlyCounts
-from automation.calls.subscribers import Subscription
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import TYPE_PREFIX
 from automation.functions.inputs import RolloutObserved
+from automation.invocations.responses import FunctionResponse
+from automation.invocations.statistics import DailyCounts, History, HourlyCounts
+from automation.invocations.subscribers import Subscription
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from tests.automation.fakes import KNATIVE, START_EPOCH

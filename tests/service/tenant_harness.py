@@ -5,8 +5,8 @@ import hashlib
 import json
 from dataclasses import replace
 
-from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
+from automation.invocations.subscribers import Subscription
 from tests.service.clients import Client
 from tests.service.console_helpers import SAME_ORIGIN, deletion
 from tests.service.dead_letter_helpers import running_dead_letter_service

@@ -6,9 +6,9 @@ import pytest
 
 from automation.adapters.http.delivery_reports import HttpDeliveryReports
 from automation.adapters.http.event_sinks import FailFastSink
-from automation.audit_log import AuditLog
-from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
+from automation.invocations.subscribers import Subscription
+from automation.outbox.audit_log import AuditLog
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from components.event_paths import ACCEPTED_HEADER
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data

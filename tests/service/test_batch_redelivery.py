@@ -3,7 +3,7 @@
 import asyncio
 
 from service.app import create_app
-from service.rate_limits import Rate
+from service.http.rate_limits import Rate
 from tests.automation.conftest import World
 from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app

@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse
 from uvicorn.server import ServerState
 
-from service import connections
+from service.servers import connections
 from tests.automation.tables import cases
 from tests.waiting import eventually_async
 

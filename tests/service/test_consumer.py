@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock
 import pytest
 
 from automation.errors import DependencyUnavailable, Saturated
+from service.config.variables import SettingsError
 from service.consumer import __main__ as consumer
 from service.consumer.settings import read
-from service.variables import SettingsError
 from tests.service.clients import Client
 from tests.service.messages import TRACE, binary, structured
 from tests.service.server_process import RABBITMQ

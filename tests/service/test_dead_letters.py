@@ -11,10 +11,10 @@ from automation.dead_letters.local_folder import FolderDeadLetterStore
 from automation.dead_letters.manager import ReplayReport
 from automation.dead_letters.stores import DeadLetterQueueFull, QueueInUse
 from automation.errors import DependencyUnavailable
+from service.config.variables import SettingsError
 from service.dead_letters import app
 from service.dead_letters.app import REPLAY_OUTCOMES, Metrics
 from service.dead_letters.settings import read
-from service.variables import SettingsError
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.dead_letter_helpers import running_dead_letter_service

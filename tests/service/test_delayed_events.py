@@ -6,10 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.calls.delayed_events import MAX_IMMEDIATE_EVENTS
-from automation.calls.subscribers import Subscription
 from automation.errors import BacklogFull, DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.invocations.delayed_events import MAX_IMMEDIATE_EVENTS
+from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventRejected
 from components.settings.tenants import TenantSettings
 from service.app import create_app

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from service.event_signatures import signed_content
+from service.auth.event_signatures import signed_content
 from tests.service.clients import error_text
 from tests.service.messages import (
     KEY,
-    NEWER,
     OLDER,
     STRUCTURED,
+    TYPE_PREFIX,
     alone_in_a_batch,
     binary,
     sign,
@@ -122,7 +122,7 @@ async def test_documented_shell_example_signs_correctly(client, tmp_path):
 async def test_replayed_message_invokes_function_once(make, signatures):
     world = make(signatures=signatures)
     await world.deploy()
-    call = structured(f"{NEWER}invoke.sync", {"payload": {"pay": 10}}, subject="tp1/p1")
+    call = structured(f"{TYPE_PREFIX}invoke.sync", {"payload": {"pay": 10}}, subject="tp1/p1")
     tries = [sign(call, age=9), sign(call, age=5), sign(call, age=5), sign(call, message_id="m-2")]
 
     responses = [await client_of(world, {}).post_event(message, "/events") for message in tries]

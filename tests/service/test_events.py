@@ -11,19 +11,19 @@ from cloudevents.core.bindings.http import HTTPMessage, from_binary_event
 
 from automation import errors
 from automation.events.model import BuildStart, Reply
-from service.rate_limits import Rate
+from service.http.rate_limits import Rate
 from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.messages import (
     BATCH,
     CALL,
     DATA,
-    NEWER,
     PLAN,
     START,
     STRUCTURED,
     TRACE,
     TRACE_ID,
+    TYPE_PREFIX,
     batch,
     binary,
     event,
@@ -91,7 +91,7 @@ REJECTED = [
     (with_headers(binary(), ce_bad_name="x"), "'bad-name': not valid"),
     (with_headers(binary(), ce_data="x"), "'data': not valid"),
     (binary(body=b""), "third_party_id: missing"),
-    (binary(f"{NEWER}command.function.deploy"), "spec: missing"),
+    (binary(f"{TYPE_PREFIX}command.function.deploy"), "spec: missing"),
     (binary(body=b"{'a':1}"), "data: malformed JSON at line 1 column 2"),
     (binary(body=b'{"a":1} {"b":2}'), "malformed JSON at line 1 column 9"),
     (binary(body=b"\xff\xfe"), "not UTF-8: invalid start byte at byte 0"),

@@ -3,7 +3,7 @@
 from unittest.mock import Mock
 
 from automation.errors import DependencyUnavailable
-from automation.periodic_tasks import PeriodicTask
+from automation.periodic.periodic_tasks import PeriodicTask
 from tests.automation.factories import at
 from tests.service.console_helpers import assert_shows
 from tests.service.rest_harness import client_of

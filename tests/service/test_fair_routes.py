@@ -14,12 +14,13 @@ import pytest
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 
-from automation import requesters
 from automation.builds.logs import MAX_FOLLOWERS
+from automation.concurrency import requesters
+from automation.concurrency.threads import FairExecutor, FairSemaphore
 from automation.errors import DependencyUnavailable
-from automation.threads import FairExecutor, FairSemaphore
-from service.rate_limits import DEFAULT_RATES
-from service.request_context import create_request_context
+from service.http.rate_limits import DEFAULT_RATES
+from service.http.request_context import create_request_context
+from service.http.throttle import MAX_TENANT_REQUESTS, Throttle
 from service.rest.environment import EnvironmentStatus
 from service.route_policy import (
     CONSUMER_ROUTES,
@@ -29,8 +30,7 @@ from service.route_policy import (
     Port,
     TenantScope,
 )
-from service.routing import Endpoint, build_routes
-from service.throttle import MAX_TENANT_REQUESTS, Throttle
+from service.routes.routing import Endpoint, build_routes
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import TOKEN
 from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for, two_tenants

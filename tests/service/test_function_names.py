@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 
 from automation.adapters.loki import pod_name_pattern
-from automation.calls.event_sources import default_source, may_name_function
 from automation.errors import InvalidEvent, ReplicaOutdated
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions.program import function_program
 from automation.functions.state import FunctionState
+from automation.invocations.event_sources import default_source, may_name_function
 from automation.runs.pods import Peer
 from components import naming
 from tests.automation.colliding_ids import LEDGER, PREVIEW, PRODUCTION, SQUATTER

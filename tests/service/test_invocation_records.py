@@ -17,9 +17,9 @@ from automation.runs.store import Query
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels
-from service import record_endpoint
 from service.app import create_app
-from service.rate_limits import Rate
+from service.endpoints import record_endpoint
+from service.http.rate_limits import Rate
 from tests.automation.fakes import Pods
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text, settings_of_app

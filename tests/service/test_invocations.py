@@ -8,17 +8,17 @@ import time
 
 import pytest
 
-from automation.calls.responses import FunctionResponse
-from automation.calls.routing_decisions import MEDIA_TYPE, RoutingDecision
-from automation.calls.subscribers import Subscription
 from automation.consumer.subscriptions import Subscriptions, parse_routable
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.events.model import FunctionId
+from automation.invocations.responses import FunctionResponse
+from automation.invocations.routing_decisions import MEDIA_TYPE, RoutingDecision
+from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventRejected
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
-from kn_common.state_storage.system import REAL
-from service.request_body import LINGER_SECONDS
+from kn_common.system import REAL
+from service.http.request_body import LINGER_SECONDS
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state

@@ -10,10 +10,10 @@ import zlib
 
 import pytest
 
-from automation.requesters import OPERATOR
-from service import strict_json
-from service.rate_limits import MAX_KEYS, UNPACED_REQUESTS, FairRate, Rate, RateLimited, RateLimits
-from service.request_body import SMALL_BODY_BYTES, ByteBudget
+from automation.concurrency.requesters import OPERATOR
+from service.http import strict_json
+from service.http.rate_limits import MAX_KEYS, UNPACED_REQUESTS, FairRate, Rate, RateLimited, RateLimits
+from service.http.request_body import SMALL_BODY_BYTES, ByteBudget
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text
 from tests.service.messages import (
@@ -21,10 +21,10 @@ from tests.service.messages import (
     COMPLETE,
     DATA,
     FAILED,
-    NEWER,
     NOT_BUILT,
     NOTICE,
     STRUCTURED,
+    TYPE_PREFIX,
     binary,
     raw,
     structured,
@@ -143,7 +143,9 @@ async def test_parsing_large_event_does_not_block_loop(serve):
         ),
         ("command.function.deploy", '"spec"', json.dumps({f"x{number}": 1 for number in range(50_000)})),
     ]:
-        body = structured(NEWER + type, "DATA")["content"].replace(b'"DATA"', f"{{{names}:{value}}}".encode())
+        body = structured(TYPE_PREFIX + type, "DATA")["content"].replace(
+            b'"DATA"', f"{{{names}:{value}}}".encode()
+        )
         before = time.thread_time()
         strict_json.loads(body)
         parse_seconds, max_blocked_seconds = time.thread_time() - before, 0.0

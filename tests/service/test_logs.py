@@ -21,7 +21,7 @@ async def test_log_lines_carry_event_and_correlation_ids(client, automation, log
     request = {"level": "info", "method": "POST", "path": "/", "http_status": 200, "reply_status": "started"}
     assert line.items() >= (ids | request).items()
     assert 0 < line["duration_ms"] < 5000
-    assert (line["caller"].partition(":")[0], line["ts"][-6:]) == ("service.middleware", "+00:00")
+    assert (line["caller"].partition(":")[0], line["ts"][-6:]) == ("service.servers.middleware", "+00:00")
     (line,) = logged("working")
     assert (line["correlation_id"], line["step"], "ignored" in line) == ("abc", "one", False)
 

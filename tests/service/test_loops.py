@@ -6,12 +6,12 @@ from collections import Counter
 
 import pytest
 
-from automation.calls.chains import CHAIN, CHAIN_ATTRIBUTES, HOPS
-from automation.calls.subscribers import Subscription
 from automation.consumer.subscriptions import Subscriptions, parse_routable
 from automation.events.model import FunctionId
+from automation.invocations.chains import CHAIN, CHAIN_ATTRIBUTES, HOPS
+from automation.invocations.subscribers import Subscription
 from components.settings.functions import FunctionSettings
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.tables import cases
 from tests.service.durable_helpers import REFUNDS, deploy_refunds
 from tests.service.messages import CALL, binary

@@ -14,9 +14,10 @@ from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import ACCEPTED_TYPES
 from automation.outbox.outbox import OutboxStats
-from kn_common.state_storage.system import REAL
-from service import VERSION, collectors
-from service.collectors import CallbackCollector, EventKey, FailingEvents
+from kn_common.system import REAL
+from service import VERSION
+from service.observability import collectors
+from service.observability.collectors import CallbackCollector, EventKey, FailingEvents
 from tests.automation.tables import cases
 from tests.service.messages import (
     BUILT,

@@ -10,9 +10,9 @@ import pytest
 
 from automation.assembly import create_reconciler
 from automation.background.restoration import Action
-from automation.calls.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
-from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
+from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
+from automation.invocations.subscribers import Subscription
 from components import naming
 from components.manifests.function import START_EVENT
 from components.settings.delivery import DeliverySettings

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from automation.assembly import create_stack_cleanup
-from automation.calls.responses import FunctionResponse
 from automation.dead_letters.causes import cause_of
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.invocations.responses import FunctionResponse
 from components.event_paths import EVENT_PATHS
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases

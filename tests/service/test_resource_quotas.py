@@ -7,15 +7,15 @@ import os
 
 import pytest
 
-from automation.calls.job_results import JobRunWatcher
 from automation.errors import QuotaExceeded
 from automation.events.model import FunctionId
+from automation.invocations.job_results import JobRunWatcher
 from automation.metering.lifetimes import PodLifetimes
 from components.manifests import invocation_records
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
 from kn_lambda.environment_project import NEW_STACK_QUOTAS
-from service.record_endpoint import POD_HEADER
+from service.endpoints.record_endpoint import POD_HEADER
 from tests.automation.tables import cases, expect_error
 from tests.service.clients import Client, error_text
 from tests.service.tenant_harness import ACME, HELLO, TOKEN_FILE, client_for

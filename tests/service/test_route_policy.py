@@ -9,13 +9,13 @@ from itertools import product
 
 import pytest
 
-from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
+from automation.invocations.subscribers import Subscription
 from components.event_paths import EVENT_PATHS
 from service import route_policy
-from service.routing import Endpoint, MissingRoutePolicy, build_routes
-from service.sessions import COOKIE
+from service.auth.sessions import COOKIE
+from service.routes.routing import Endpoint, MissingRoutePolicy, build_routes
 from tests.automation.tables import cases
 from tests.docs.generate import routes as route_reference
 from tests.service import clients, messages

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation import secret_values
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import FunctionId
@@ -16,6 +15,7 @@ from automation.functions.inputs import RolloutObserved
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, GuardedSink, Sinks
+from automation.secrets import secret_values
 from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.outbox_harness import RecordingSink, validated_data

@@ -18,9 +18,15 @@ import uvloop
 
 from kn_common.ports import reserve_port
 from service import __main__ as program
-from service.http_settings import TlsSettings, read_http
-from service.server import _KEEP_ALIVE_SECONDS, ACCEPTS_PER_TURN, Certificate, CertificateUnusable, Server
-from service.variables import Variables
+from service.config.http_settings import TlsSettings, read_http
+from service.config.variables import Variables
+from service.servers.server import (
+    _KEEP_ALIVE_SECONDS,
+    ACCEPTS_PER_TURN,
+    Certificate,
+    CertificateUnusable,
+    Server,
+)
 from tests.automation.tables import cases
 from tests.certificate_authority import issue
 from tests.service.messages import CALL, binary

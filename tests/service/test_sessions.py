@@ -12,12 +12,12 @@ import pytest
 
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.errors import DependencyUnavailable
-from service import identity
-from service.errors import NotIdentified, Unauthorized
-from service.identity import Identities, IssuerKeys, holder_from_claims
-from service.sessions import COOKIE, Sessions
-from service.sign_in_links import create_link
-from service.tokens import Holder, Tokens
+from service.auth import identity
+from service.auth.identity import Identities, IssuerKeys, holder_from_claims
+from service.auth.sessions import COOKIE, Sessions
+from service.auth.sign_in_links import create_link
+from service.auth.tokens import Holder, Tokens
+from service.http.errors import NotIdentified, Unauthorized
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock
 from tests.service.console_helpers import PAGES, assert_shows, browser_of, sign_in

@@ -9,10 +9,11 @@ import pytest
 
 from automation.events.configuration import FailureLimit
 from components.settings import identity
-from service import tokens, variables
-from service.http_settings import IdentitySettings
-from service.settings import read
-from service.variables import SettingsError
+from service.auth import tokens
+from service.config import variables
+from service.config.http_settings import IdentitySettings
+from service.config.settings import read
+from service.config.variables import SettingsError
 from tests.automation.tables import cases
 from tests.service.server_process import REQUIRED_VARIABLES, ROOT
 

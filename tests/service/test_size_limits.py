@@ -9,20 +9,20 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from automation.calls.custom_events import returned_events
-from automation.calls.start_events import TraceContext, start_events
-from automation.calls.subscribers import Subscription
 from automation.consumer import amqp_frames, messages
 from automation.dead_letters import model, views
 from automation.errors import InvalidEvent
 from automation.events import http_event, size_limits
 from automation.events.model import FunctionId
 from automation.events.size_limits import MAX_API_BYTES, MAX_DATA_BYTES, MAX_EVENT_BYTES
+from automation.invocations.custom_events import returned_events
+from automation.invocations.start_events import TraceContext, start_events
+from automation.invocations.subscribers import Subscription
 from kn_lambda.platform_code import ROOT
 from runtimes.python.wrapper import events as wrapper_events
 from service.consumer import __main__ as consumer
 from service.consumer.settings import read
-from service.sent_events import parse_sent_event
+from service.events.sent_events import parse_sent_event
 from tests.automation.tables import cases
 from tests.service.clients import Client
 from tests.service.messages import CALL, STRUCTURED, TRACE, TYPE_PREFIX, binary, event, raw, structured

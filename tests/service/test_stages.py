@@ -7,15 +7,15 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from automation import event_processor
-from automation.calls.subscribers import Subscribers, Subscription
 from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.function_ids import SCOPE, TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import OBJECT_KEY
 from automation.functions.program import function_args
 from automation.functions.status import deployment_outcome
+from automation.invocations.subscribers import Subscribers, Subscription
 from automation.stages.manager import RETENTION
+from automation.updates import event_processor
 from components import naming, stages
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
@@ -443,7 +443,7 @@ async def test_interrupted_deletion_of_a_temporary_stage_is_finished(world, monk
 
     await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
     with monkeypatch.context() as patch:
-        patch.setattr("automation.event_processor.process_event", fail)
+        patch.setattr("automation.updates.event_processor.process_event", fail)
         assert (await client_for(world).delete("/stages/acme..pr-1")).status_code == 503
 
     assert (await sweep(world, seconds=1), await list_stages(world)) == (1, {})

@@ -2,9 +2,9 @@
 
 from unittest.mock import AsyncMock, Mock
 
-from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.invocations.subscribers import Subscription
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import client_of
 

@@ -8,9 +8,9 @@ import pytest
 
 from automation import stored_tokens
 from components.settings.token_rules import digest_of
-from service.sessions import COOKIE
-from service.sign_in_links import create_link
-from service.token_proofs import create_proof
+from service.auth.sessions import COOKIE
+from service.auth.sign_in_links import create_link
+from service.auth.token_proofs import create_proof
 from tests.service.console_helpers import assert_shows, browser_of, deletion, sign_in
 from tests.service.rest_harness import GATES, TOKEN
 from tests.service.tenant_harness import ACME, SHOP, TOKEN_FILE, client_for

@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
+from automation.invocations.subscribers import Subscription
 from components.settings.tenants import TenantSettings
-from service.event_quota import WINDOW_SECONDS
+from service.events.event_quota import WINDOW_SECONDS
 from tests.service.clients import Client
 from tests.service.messages import DELETE, TYPE_PREFIX, batch, binary, event, structured
 from tests.service.rest_harness import TOKEN

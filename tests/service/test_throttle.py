@@ -6,11 +6,11 @@ from collections import Counter
 
 import pytest
 
-from automation import large_payloads
+from automation.concurrency import large_payloads
+from automation.concurrency.requesters import OPERATOR, acting_as
 from automation.errors import Saturated
-from automation.requesters import OPERATOR, acting_as
-from service import throttle as limits
-from service.throttle import Throttle
+from service.http import throttle as limits
+from service.http.throttle import Throttle
 from tests.automation.tables import cases
 
 pytestmark = pytest.mark.virtual_clock

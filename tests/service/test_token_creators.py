@@ -6,13 +6,13 @@ import json
 import pytest
 
 from automation import stored_tokens
-from automation.audit_log import AuditLog
 from automation.events.model import FunctionId
+from automation.outbox.audit_log import AuditLog
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
-from automation.secret_changes import SecretChange, Status
+from automation.secrets.secret_changes import SecretChange, Status
 from components.settings import token_rules
-from service import routing
-from service.token_creators import Creators, holder_of_line
+from service.auth.token_creators import Creators, holder_of_line
+from service.routes import routing
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.service.clients import error_text
 from tests.service.console_helpers import browser_of, deletion, sign_in

@@ -15,14 +15,16 @@ from starlette.responses import Response, StreamingResponse
 from automation.durable.capability_keys import redact_keys
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
-from service import VERSION, openapi, request_context, routing
-from service.authorization import RequestAuthenticator
-from service.cloudevents import serialize_message
-from service.event_signatures import SignatureSettings
-from service.rate_limits import FairRate, Rate
+from service import VERSION, openapi
+from service.auth.sessions import COOKIE, Sessions
+from service.auth.tokens import Tokens
+from service.config.http_settings import SignatureSettings
+from service.http import request_context
+from service.http.cloudevents import serialize_message
+from service.http.rate_limits import FairRate, Rate
 from service.route_policy import RoutePolicy
-from service.sessions import COOKIE, Sessions
-from service.tokens import Tokens
+from service.routes import routing
+from service.routes.authorization import RequestAuthenticator
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text

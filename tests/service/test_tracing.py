@@ -13,10 +13,11 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 from automation.assembly import assemble
 from automation.dependencies import utc_now
 from automation.errors import DependencyUnavailable
-from service import app, tracing
+from service import app
 from service.__main__ import create_tracer
-from service.rate_limits import Rate
-from service.settings import read
+from service.config.settings import read
+from service.http.rate_limits import Rate
+from service.observability import tracing
 from tests.automation.conftest import DIGEST, World
 from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app

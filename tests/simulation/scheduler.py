@@ -14,7 +14,7 @@ from concurrent.futures import Executor, Future
 
 import greenlet
 
-from kn_common.state_storage.system import System
+from kn_common.system import System
 
 EPOCH = 1_769_860_800.0
 

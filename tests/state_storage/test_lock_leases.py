@@ -12,7 +12,7 @@ from kn_common.state_storage.errors import BackendError
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import System
+from kn_common.system import System
 from tests.waiting import eventually
 
 STACK = StackRef("proj", "dev")

@@ -11,7 +11,7 @@ from engine.kubernetes.yaml import manifests
 from engine.provider import ProviderError
 from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
 from local.deploy import DeployFailed, Example
-from service.secret_files import SecretLines
+from service.auth.secret_files import SecretLines
 
 KUBECONFIG = """\
 current-context: Köln

@@ -6,9 +6,9 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.http.failures import describe_connection_error
-from automation.backlogs import READ_TIMEOUT_SECONDS, DeliveryReport
 from automation.errors import DependencyUnavailable
 from automation.functions.backlog import Backlog
+from automation.status.backlogs import READ_TIMEOUT_SECONDS, DeliveryReport
 
 
 class HttpDeliveryReports:

@@ -9,9 +9,9 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.http.failures import describe_connection_error, describe_response
-from automation.calls import scheduler_results
-from automation.calls.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.errors import BacklogFull, DependencyUnavailable
+from automation.invocations import scheduler_results
+from automation.invocations.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox

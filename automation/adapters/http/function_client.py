@@ -10,15 +10,15 @@ import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError
 from urllib3.response import BaseHTTPResponse
 
-from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS
-from automation.calls.responses import (
+from automation.errors import DependencyUnavailable
+from automation.invocations.invoker import MAX_CONCURRENT_INVOCATIONS
+from automation.invocations.responses import (
     MAX_RESPONSE_BYTES,
     FunctionResponse,
     InvocationInterrupted,
     ResponseWithheld,
     raise_for_gateway_error,
 )
-from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
 from automation.settings import AutomationSettings
 from components.manifests.function import HEALTH

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
 from automation.errors import InvalidEvent, StackBusy
-from automation.secret_values import Data
+from automation.secrets.secret_values import Data
 from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 
 _DRY_RUN: Final = {"dryRun": "All"}

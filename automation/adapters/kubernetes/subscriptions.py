@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
-from automation.calls.subscribers import Subscription
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.invocations.subscribers import Subscription
 from components.manifests.function import ANSWERS, ON
 from kn_common.kubernetes_client.rest import Gone
 

@@ -5,8 +5,8 @@ import datetime
 from typing import Final
 
 from automation.adapters.kubernetes.client import NamespaceClient
+from automation.periodic.task_leases import Position
 from automation.settings import AutomationSettings
-from automation.task_leases import Position
 
 DRIFT: Final = "drift"
 

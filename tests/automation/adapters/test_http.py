@@ -16,8 +16,8 @@ from automation.adapters.http.event_sinks import FailFastSink, HttpSink
 from automation.adapters.http.function_client import HttpFunctions
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.adapters.http.proxy import proxied_pool
-from automation.calls.responses import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.errors import DependencyUnavailable
+from automation.invocations.responses import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected
 from components.settings.delivery import DeliverySettings

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from automation import secret_values
 from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
 from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
@@ -18,10 +17,11 @@ from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
 from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
 from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
 from automation.adapters.pod_metrics import PodMetrics
-from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.task_leases import Position
+from automation.invocations.subscribers import Subscription
+from automation.periodic.task_leases import Position
+from automation.secrets import secret_values
 from components.manifests import job_run
 from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels

@@ -16,7 +16,7 @@ from automation.adapters.prometheus import PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs.stored_logs import HOUR, MINUTE
-from automation.rollout_watcher import InvocationCounts
+from automation.rollouts.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings

@@ -12,7 +12,7 @@ from automation.background.health_monitor import HealthMonitor
 from automation.background.network_policy_check import NetworkPolicyCheck
 from automation.background.readiness_checks import ReadinessChecks
 from automation.background.topology_retries import TopologyRetries
-from automation.calls.process_exits import ProcessExits
+from automation.invocations.process_exits import ProcessExits
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.runs.store import RunStore
 from tests.automation.conftest import Clock

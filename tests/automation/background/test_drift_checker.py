@@ -9,9 +9,9 @@ import pytest
 from automation.background.drift_checker import MINUTE, DriftChecker, select_due_stacks
 from automation.background.restoration import Action
 from automation.events.outbox_events import Kind
-from automation.task_leases import Position
+from automation.periodic.task_leases import Position
 from components.settings.drift import DriftSettings
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation import factories
 from tests.automation.fakes import raise_unavailable
 from tests.automation.memory_stores import MemoryScanCursor

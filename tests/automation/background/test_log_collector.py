@@ -13,7 +13,7 @@ from automation.logs import sources
 from automation.logs.stored_logs import BucketLogStore
 from automation.runs.store import Query, RunStore
 from components.manifests import invocation_records
-from kn_common.state_storage.system import REAL, System
+from kn_common.system import REAL, System
 from tests.automation.conftest import Clock
 from tests.automation.factories import FUNCTION
 from tests.automation.fakes import START_EPOCH, Pods, stamp

@@ -10,7 +10,7 @@ import pytest
 from automation.background import log_gaps
 from automation.background.log_collector import LEASE_DURATION, LOG_SECONDS
 from automation.events.model import FunctionId
-from automation.task_leases import Position, TaskLease
+from automation.periodic.task_leases import Position, TaskLease
 from tests.automation.background.test_log_collector import CollectorHarness, PodTime
 from tests.automation.tables import cases
 

@@ -19,7 +19,7 @@ from automation.builds.logs import (
 )
 from automation.errors import DependencyUnavailable
 from automation.ports import LiveLog
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation import factories
 from tests.automation.memory_stores import MemoryLogs, MemoryObjects, MemoryStream
 from tests.automation.tables import cases, expect_error

@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from automation.calls.messages import start_event
 from automation.consumer.amqp_connection import QueueFull
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.delivery import Deliveries
@@ -22,6 +21,7 @@ from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import STRUCTURED
 from automation.events.http_event import parse_http_event
 from automation.events.parser import parse
+from automation.invocations.messages import start_event
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
 from tests.automation.factories import NOW

@@ -24,11 +24,11 @@ from automation.durable.environment import InvocationOutcome
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
-from service import durable_sdk_api
-from service.request_context import create_request_context
+from service.auth.tokens import Holder
+from service.endpoints import durable_sdk_api
+from service.http.request_context import create_request_context
 from service.route_policy import CONTROL_PLANE_ROUTES
-from service.routing import build_routes
-from service.tokens import Holder
+from service.routes.routing import build_routes
 from tests.automation.durable.handlers import Platform, begin_data
 from tests.automation.storage import s3_settings
 from tests.waiting import eventually_async

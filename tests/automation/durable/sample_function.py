@@ -7,13 +7,13 @@ from dataclasses import replace
 from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
-from automation.calls.responses import FunctionResponse
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionState
+from automation.invocations.responses import FunctionResponse
 from automation.runs.store import RunStore
 from runtimes.python.wrapper.durable_checks import DurableHandler
 from tests.automation.durable.entries import LocalRun

@@ -8,12 +8,12 @@ import time
 import pytest
 from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
 
-from automation.calls.invoker import MARGIN_SECONDS
 from automation.durable import compatibility
 from automation.durable.compatibility import Kind
 from automation.errors import FunctionNotReady, FunctionUnknown
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
+from automation.invocations.invoker import MARGIN_SECONDS
 from automation.runs.record import run_id
 from tests.automation.durable.entries import LocalRun
 from tests.automation.durable.sample_function import DURABLE, SHIP, SampleFunction, newer

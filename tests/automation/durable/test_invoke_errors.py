@@ -9,9 +9,9 @@ from starlette.requests import Request
 from automation.durable.journal import Journal
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
-from service import durable_sdk_api
+from service.endpoints import durable_sdk_api
 from service.route_policy import CONTROL_PLANE_ROUTES
-from service.routing import build_routes
+from service.routes.routing import build_routes
 from tests.automation.durable import handlers, replica
 from tests.automation.memory_stores import MemoryObjects
 from tests.service.clients import Client

@@ -24,7 +24,7 @@ from automation.durable.operations import RequestRejected
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.wakeups import Wakeups
 from automation.errors import DependencyUnavailable
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
 from tests.automation.durable.handlers import Client, Platform, begin_data, waiting_callbacks

@@ -23,7 +23,7 @@ from kn_common.kubernetes_client.rest import Unreachable
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage, StorageOptions
 from kn_common.state_storage.stack_names import StackRef
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.fake_cluster import Cluster
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases, expect_error

@@ -14,7 +14,7 @@ from automation.functions.commands import RemoveStack
 from automation.functions.inputs import TombstoneExpired
 from automation.functions.state import BuildStatus, Phase
 from automation.functions.state_machine import InvalidTransition
-from service.authorization import required_permission
+from service.routes.authorization import required_permission
 from tests.automation import factories
 from tests.automation.factories import (
     absent,

@@ -17,7 +17,7 @@ from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import FunctionLog, Query
 from automation.logs.stored_logs import HOUR, MINUTE, SPAN, BucketLogStore
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation import factories
 from tests.automation.fakes import KNATIVE, START_EPOCH, Pods, raise_unavailable
 from tests.automation.logs.test_lines import logged

@@ -15,7 +15,7 @@ from automation.events.model import Sender
 from automation.events.outbox_events import Kind
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
-from automation.pending_plan_index import Query
+from automation.plans.pending_plan_index import Query
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
 from tests.automation.factories import NOW, approving, dry, with_meta

@@ -8,15 +8,20 @@ from unittest.mock import patch
 
 import pytest
 
-from automation import rollout_watcher
 from automation.assembly import create_stack_cleanup
-from automation.calls.function_triggers import FunctionTriggers
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
 from automation.functions.drift import drifted_resources
 from automation.functions.inputs import DriftHeal
-from automation.rollout_watcher import InvocationCounts, RolloutObserver, RolloutWatcher, service_observation
+from automation.invocations.function_triggers import FunctionTriggers
+from automation.rollouts import rollout_watcher
+from automation.rollouts.rollout_watcher import (
+    InvocationCounts,
+    RolloutObserver,
+    RolloutWatcher,
+    service_observation,
+)
 from kn_common.state_storage.stack_files import Storage
 from tests.automation.factories import at
 from tests.automation.fakes import Services, raise_unavailable

@@ -12,7 +12,7 @@ from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
 from components.manifests.metadata import function_labels
 from kn_common.kubernetes_client.pod_resources import parse_quantity, pod_request
-from kn_common.state_storage.system import REAL
+from kn_common.system import REAL
 from tests.automation.conftest import Clock
 from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases, expect_error

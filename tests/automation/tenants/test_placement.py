@@ -10,7 +10,7 @@ from components.settings.functions import FunctionSettings
 from components.settings.tenant_placement import Workload
 from components.settings.tenants import TenantSettings
 from tests.automation import factories
-from tests.automation.calls.test_jobs import FIRST, JobHarness
+from tests.automation.invocations.test_jobs import FIRST, JobHarness
 from tests.automation.tables import cases, expect_error
 
 TOLERATION = {"key": "example.com/tenants", "operator": "Exists", "effect": "NoSchedule"}

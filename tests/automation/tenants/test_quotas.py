@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from automation.calls.job_runs import limits_of
 from automation.errors import QuotaExceeded, StackBusy
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
+from automation.invocations.job_runs import limits_of
 from automation.quotas import reservations
 from components.settings import tenant_quotas
 from components.settings.functions import FunctionSettings

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from automation.rollout_watcher import service_observation
+from automation.rollouts.rollout_watcher import service_observation
 from components.manifests.function import knative_service
 from local.emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
 from local.emulator.apiserver.store import Write

@@ -9,9 +9,9 @@ from itertools import product
 
 import pytest
 
-from automation.calls.start_events import start_event_id
+from automation.invocations.start_events import start_event_id
 from components.manifests.function import START_EVENT
-from service.sessions import COOKIE, SCHEME
+from service.auth.sessions import COOKIE, SCHEME
 from tests.service.clients import Client, error_text
 from tests.service.console_helpers import (
     HOSTILE,

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 import pytest
 
 from automation.adapters import prometheus as adapter_prometheus
-from automation.calls import statistics
+from automation.invocations import statistics
 from components.settings.functions import FunctionSettings
 from tests.service.console_helpers import HOSTILE, assert_shows, page_text
 from tests.service.rest_harness import client_of

@@ -12,11 +12,11 @@ from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.function_stacks import function_list
 from automation.functions.conditions import Condition, Reason
 from automation.logs.lines import PodLine
-from service import health
 from service.console_pages.function_list import FunctionGroups
 from service.console_pages.responses import SharedQuery
 from service.console_pages.source_excerpts import excerpt, find_step_location
 from service.rest import environment
+from service.servers import health
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.console_helpers import HOSTILE, PAGES, assert_shows, page_text

@@ -10,7 +10,7 @@ import pytest
 from automation.builds.queries import BuildQueries
 from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
-from service.rate_limits import Rate
+from service.http.rate_limits import Rate
 from service.rest.logs import STALLED_SECONDS
 from tests.automation.conftest import DIGEST
 from tests.automation.memory_stores import MemoryStream

@@ -8,15 +8,15 @@ from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
+from automation.concurrency.requesters import acting_as
 from automation.events.model import FunctionId, Reply
 from automation.function_stacks import function_list
 from automation.functions.inputs import RolloutObserved
-from automation.requesters import acting_as
 from components import naming
+from service.http.throttle import Throttle
 from service.rest import functions
-from service.throttle import Throttle
-from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.fakes import START_EPOCH
+from tests.automation.invocations.terminated_pods import terminated_pod
 from tests.automation.tables import cases
 from tests.service.clients import listed_names, pages_of, sent_events
 from tests.service.messages import DATA

@@ -9,9 +9,9 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.outbox.sinks import EventRejected
-from service.rate_limits import Rate
-from tests.automation.calls.terminated_pods import terminated_pod
+from service.http.rate_limits import Rate
 from tests.automation.conftest import DIGEST
+from tests.automation.invocations.terminated_pods import terminated_pod
 from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.console_helpers import assert_shows, browser_of, sign_in

@@ -9,7 +9,7 @@ import pytest
 from automation.logs import queries
 from automation.runs.record import FAILED, REQUESTED, STARTED, Entry, TriggeringEvent
 from components.manifests.function import START_EVENT
-from service import dead_letter_client
+from service.clients import dead_letter_client
 from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.messages import TYPE_PREFIX, structured

@@ -20,9 +20,10 @@ from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import ACCEPTED_TYPES
 from automation.outbox.outbox import OutboxStats
-from automation.periodic_tasks import PeriodicTask
+from automation.periodic.periodic_tasks import PeriodicTask
 from service.app import AppSettings, create_app
-from service.collectors import (
+from service.http.rate_limits import Rate
+from service.observability.collectors import (
     CallbackCollector,
     drift_metrics,
     durable_run_metrics,
@@ -32,7 +33,6 @@ from service.collectors import (
     periodic_task_metrics,
     quota_metrics,
 )
-from service.rate_limits import Rate
 from tests.components.manifests.observability.known_metrics import series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder

@@ -1,0 +1,1 @@
+"""Threads, slots and parser processes, which are divided fairly among tenants."""

@@ -1,0 +1,182 @@
+"""Starts queued Jobs, records their results, and retries failed attempts.
+
+One replica at a time does this, every few seconds. If it exits, the next replica records what is left:
+Kubernetes keeps a finished Job until an hour after its result is recorded. A run may be cancelled at any
+time, so the run's record is authoritative, not the list of Jobs.
+"""
+
+import datetime
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+from automation import untrusted_json
+from automation.events.model import FunctionId
+from automation.functions.job_status import has_unreachable_pod, is_over, job_end
+from automation.functions.pod_status import last_container_exit
+from automation.functions.state import FunctionState
+from automation.invocations.job_queue import JobCluster, cost_of, run_queue
+from automation.invocations.responses import MIN_ERROR_STATUS
+from automation.periodic.periodic_tasks import Isolated
+from automation.periodic.task_leases import TaskCursor, TaskLease
+from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.jobs import JobAdmission
+from automation.runs.record import (
+    CANCELLED,
+    FAILURE_RESPONSE,
+    STARTED,
+    SUCCEEDED,
+    Entry,
+    TriggeringEvent,
+)
+from automation.runs.store import RunStore
+from automation.settings import BuildLimits
+from components.manifests import job_run
+from components.manifests.function import NUMBER
+
+Json = Mapping[str, Any]
+
+RUN_SECONDS: Final = 3.0
+"""Interval at which the Jobs of runs are checked."""
+
+LEASE_DURATION: Final = datetime.timedelta(seconds=15)
+"""Time after which another replica takes over from an unresponsive one."""
+MIN_RETRYABLE_STATUS: Final = 500
+"""Lowest response status that is retryable."""
+_EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
+
+
+class JobRunWatcher:
+    """Watches the Jobs of runs. Not thread-safe."""
+
+    def __init__(
+        self,
+        cluster: JobCluster,
+        store: RunStore,
+        find_state: Callable[[FunctionId], FunctionState],
+        limits: BuildLimits,
+        quotas: TenantQuotas,
+        cursor: TaskCursor,
+        now: Callable[[], datetime.datetime],
+    ) -> None:
+        self._cluster = cluster
+        self._store = store
+        self._find_state = find_state
+        self._limits = limits
+        self._quotas = quotas
+        self._now = now
+        self._lease = TaskLease(cursor, now, LEASE_DURATION)
+
+    def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Process all Jobs and return their number. Raises DependencyUnavailable."""
+        if not self._lease.try_acquire():
+            return 0
+        jobs = {job["metadata"]["name"]: job for job in self._cluster.jobs()}
+        for job in jobs.values():
+            if is_over(job, self._now()) and not should_stop():
+                with _isolated(job["metadata"]["name"]):
+                    self._record_result(job)
+        queue = run_queue(jobs.values(), self._limits)
+        for queued in queue.admissible(admit=JobAdmission(self._quotas, queue).admit):
+            if not should_stop():
+                with _isolated(queued.name):
+                    self._start_job(jobs[queued.name])
+        return len(jobs)
+
+    def _start_job(self, job: Json) -> None:
+        name = job["metadata"]["name"]
+        if self._find_state(FunctionId.from_labels(job)).deployment is None:
+            self._store.add([_entry(job, CANCELLED, self._now(), message="the function was deleted")])
+            self._cluster.delete(name)
+            return
+        run = self._store.find(job["metadata"]["labels"][job_run.RUN])
+        if run and run.state == CANCELLED:
+            self._cluster.delete(name)
+            return
+        self._store.add([_entry(job, STARTED, self._now())])
+        if not self._cluster.resume(name):
+            self._store.add([_entry(job, CANCELLED, self._now(), message="its Job was deleted")])
+
+    def _record_result(self, job: Json) -> None:
+        """Record a Job's result, or start the next attempt."""
+        pod, annotations = self._cluster.pod(job["metadata"]["name"]), job["metadata"]["annotations"]
+        response = None
+        if pod and not has_unreachable_pod(job):
+            response = self._cluster.read_response(pod["metadata"]["name"])
+        outcome = attempt_outcome(job, pod, response)
+        number = int(annotations[job_run.TRY])
+        if outcome.may_help and number < int(annotations[job_run.LAST_ATTEMPT]):
+            name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
+            self._cluster.create(job_run.retry_job(dict(job), name))
+        else:
+            kind = FAILURE_RESPONSE if outcome.message else SUCCEEDED
+            entry = _entry(job, kind, outcome.at, message=outcome.message, code=outcome.code)
+            self._store.add([replace(entry, result=outcome.result, cost_usd=cost_of(job, outcome.at))])
+        self._cluster.mark_recorded(job["metadata"]["name"])
+
+
+def _isolated(job: str) -> Isolated:
+    return Isolated("failed to process a run; will retry", kl_job=job)
+
+
+class AttemptOutcome(NamedTuple):
+    """The outcome of one attempt."""
+
+    at: datetime.datetime
+    message: str
+    """The failure message. Empty if the attempt succeeded."""
+    code: str = ""
+    result: str = ""
+    """What the handler returned, as JSON."""
+    may_help: bool = False
+    """Whether a retry may succeed."""
+
+
+def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> AttemptOutcome:
+    """Return the outcome of a finished Job."""
+    condition = job_end(job)
+    assert condition is not None
+    at = datetime.datetime.fromisoformat(condition["lastTransitionTime"])
+    if response:
+        body = untrusted_json.loads_or_text(response["body"])
+        fields = body if isinstance(body, dict) else {}
+        if response["status"] < MIN_ERROR_STATUS:
+            result = fields.get("result", body)
+            is_wrapped = isinstance(result, dict) and "body" in result
+            return AttemptOutcome(at, "", result=json.dumps(result["body"] if is_wrapped else result))
+        error = fields["error"] if isinstance(fields.get("error"), dict) else {}
+        message = str(error.get("message") or f"the function returned {response['status']}")
+        # The runtime does not know that it runs in a Job, where a different setting applies.
+        message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")
+        return AttemptOutcome(
+            at, message, str(error.get("code", "")), may_help=response["status"] >= MIN_RETRYABLE_STATUS
+        )
+    if condition["type"] == "Complete":  # the pod was deleted, so the result is lost
+        return AttemptOutcome(at, "")
+    if condition.get("reason") == "DeadlineExceeded":
+        return AttemptOutcome(at, "the Job exceeded jobs.timeoutSeconds", "TIMEOUT_ERROR")
+    process_exit = last_container_exit([pod], _EPOCH) if pod else None
+    reason = (
+        f"the function's process exited: {process_exit.why}"
+        if process_exit
+        else "its pod was lost through node failure or forced deletion"
+    )
+    return AttemptOutcome(at, reason, "RUNTIME_ERROR" if process_exit else "SYSTEM_ERROR", may_help=True)
+
+
+def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code: str = "") -> Entry:
+    (caller,) = job["spec"]["template"]["spec"]["containers"]
+    event = json.loads(job_run.event_of(caller))
+    template = job["spec"]["template"]["metadata"]
+    return Entry(
+        kind=kind,
+        function=FunctionId.from_labels(job),
+        event=TriggeringEvent(id=event["id"], source=event["source"], type="job.start"),
+        at=at,
+        pod=job["metadata"]["name"],
+        revision=int(template["annotations"][NUMBER]),
+        message=message,
+        code=code,
+        correlation_id=event["correlationid"],
+    )

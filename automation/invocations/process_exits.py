@@ -1,0 +1,91 @@
+"""Records how function processes exited, because Kubernetes loses that when it deletes their pods."""
+
+import datetime
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final
+
+from automation.errors import (
+    DependencyUnavailable,
+)
+from automation.events.model import FunctionId
+from automation.functions.pod_status import ProcessExit, last_container_exit, process_exits
+from automation.periodic.periodic_tasks import Isolated
+from kn_common.system import REAL, System
+
+PROCESS_EXIT_POLL_SECONDS: Final = 10.0
+"""Interval at which pods are polled for process exits. Idle pods live for 30 seconds."""
+
+Json = Mapping[str, Any]
+
+RESTART_SECONDS: Final = 300.0
+"""Maximum backoff before Kubernetes restarts a container."""
+STATUS_DELAY_SECONDS: Final = 3.0
+"""Time until an exit appears in a pod's status. The kubelet polls every second."""
+_PAUSE_SECONDS: Final = 0.2
+_RETENTION: Final = datetime.timedelta(days=1)
+_MAX_EXITS_PER_FUNCTION: Final = 16
+_SERVICE_LABEL: Final = "serving.knative.dev/service"
+
+
+class ProcessExits:
+    """Retains function process exits for a day, because the pods are deleted after a minute.
+
+    `pods` lists the pods of one function or of all, and raises DependencyUnavailable. Thread-safe.
+    """
+
+    def __init__(self, pods: Callable[[FunctionId | None], Iterable[Json]], system: System = REAL) -> None:
+        self._system = system
+        self._pods = pods
+        self._exits: dict[str, deque[ProcessExit]] = {}
+        self._lock = system.lock()
+
+    def run_once(self, should_stop: Callable[[], bool]) -> int:
+        """Read all pods, and return the number of functions with a recorded exit."""
+        self._record(self._pods(None))
+        oldest = self._system.now() - _RETENTION
+        with self._lock:
+            self._exits = {name: exits for name, exits in self._exits.items() if exits[-1].at > oldest}
+            return len(self._exits)
+
+    def wait(
+        self, function: FunctionId, since: datetime.datetime, seconds: float = STATUS_DELAY_SECONDS
+    ) -> ProcessExit | None:
+        """Wait until Kubernetes reports an exit after `since`, and return the latest one or None."""
+        deadline = self._system.monotonic() + seconds
+        while True:
+            try:
+                pods = list(self._pods(function))
+            except DependencyUnavailable:
+                pods = []
+            self._record(pods)
+            last_exit = last_container_exit(pods, since)
+            if last_exit or self._system.monotonic() + _PAUSE_SECONDS > deadline:
+                return last_exit
+            self._system.sleep(_PAUSE_SECONDS)
+
+    def last_before(self, name: str, until: datetime.datetime, revision: str = "") -> ProcessExit | None:
+        """Return the last known exit up to a time. `name` is the function's Kubernetes name.
+
+        If `revision` is set, exits of other Knative revisions are ignored.
+        """
+        with self._lock:
+            exits = [process_exit for process_exit in self._exits.get(name, ()) if process_exit.at <= until]
+        return max(
+            (process_exit for process_exit in exits if revision in ("", process_exit.revision)), default=None
+        )
+
+    def count(self, name: str, since: datetime.datetime) -> int:
+        """Return the number of known exits since a time. `name` is the function's Kubernetes name."""
+        with self._lock:
+            return sum(process_exit.at >= since for process_exit in self._exits.get(name, ()))
+
+    def _record(self, pods: Iterable[Json]) -> None:
+        with self._lock:
+            for pod in pods:
+                name = pod["metadata"].get("labels", {}).get(_SERVICE_LABEL, "")
+                with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
+                    for process_exit in process_exits(pod):
+                        exits = self._exits.setdefault(name, deque(maxlen=_MAX_EXITS_PER_FUNCTION))
+                        if process_exit.at not in [recorded.at for recorded in exits]:
+                            exits.append(process_exit)

@@ -1,0 +1,213 @@
+"""Finds an event's subscribers by their `spec.on`. Pure, except for the index, which the watcher replaces.
+
+A function receives its own tenant's events, and events from the environment's shared sources. The
+platform's own events, such as function responses, must be named by their exact type. Otherwise a function
+that subscribes to all events of a source would receive its own responses.
+"""
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from automation.events.filter_inputs import SOURCE, AliasedEvent
+from automation.events.filters import Filter
+from automation.events.function_ids import tenant_of
+from automation.events.model import FunctionId
+from automation.events.parser import is_custom_type
+from automation.events.triggers import matcher, types_of
+from automation.events.types import PING, TYPE_PREFIX
+from automation.invocations.event_sources import default_source, may_name_function, source_aliases
+from components import stages
+from components.manifests.function import START_EVENT
+from components.manifests.schedule import SCHEDULE_EXTENSION
+
+Attributes = Mapping[str, Any]
+
+ANY_SOURCE: Final = "*"
+"""Shares every source that does not belong to a tenant."""
+
+
+class Subscription(NamedTuple):
+    """A function's `spec.on` and `spec.answers`, as JSON strings."""
+
+    on: str = ""
+    answers: str = ""
+
+
+FiltersByFunction = Mapping[FunctionId, tuple[Filter, ...]]
+"""Functions with filters that name the same type."""
+WILDCARD: Final = "*"
+"""Matches any suffix of a type. Also the key for filters that name no type."""
+_MAX_PREFIX_LENGTH: Final = 64
+"""Length of the type prefix by which functions are indexed. Their filters compare the rest."""
+
+
+class Subscribers:
+    """The subscribers of an environment. `shared` lists shared sources, which may end in `*`.
+
+    If tenants are isolated, a tenant's event is shared only if its source also belongs to that tenant.
+    Otherwise a function could reach all tenants by naming a shared source.
+    """
+
+    def __init__(self, shared: Iterable[str] = (), *, isolates_tenants: bool = False) -> None:
+        self._isolates_tenants = isolates_tenants
+        self._shared = frozenset(shared)
+        self._shared_prefixes = tuple(
+            source[:-1] for source in self._shared if source.endswith("*") and source != "*"
+        )
+        self._subscriptions: Mapping[FunctionId, Subscription] = {}
+        self._by_type: Mapping[str, FiltersByFunction] = {}
+        """Copied on write, because events are matched concurrently."""
+
+    @property
+    def subscriptions(self) -> Mapping[FunctionId, Subscription]:
+        """The subscription of each function that has one."""
+        return self._subscriptions
+
+    def replace(self, functions: Mapping[FunctionId, Subscription]) -> None:
+        """Replace all subscriptions."""
+        by_type: dict[str, dict[FunctionId, tuple[Filter, ...]]] = {}
+        for function, subscription in functions.items():
+            for name, filters in _parse_filters(subscription.on).items():
+                by_type.setdefault(name, {})[function] = filters
+        self._subscriptions, self._by_type = dict(functions), by_type
+
+    def put(self, function: FunctionId, subscription: Subscription) -> None:
+        """Add or update a function's subscription. An empty subscription removes it."""
+        previous = self._subscriptions.get(function, Subscription())
+        if previous == subscription:
+            return
+        filters, by_type = _parse_filters(subscription.on), dict(self._by_type)
+        for name in {*_parse_filters(previous.on), *filters}:
+            by_type[name] = _copy_with(by_type.get(name, {}), function, filters.get(name))
+            if not by_type[name]:
+                del by_type[name]
+        self._subscriptions = _copy_with(
+            self._subscriptions, function, None if subscription == Subscription() else subscription
+        )
+        self._by_type = by_type
+
+    def may_match(self, event_type: str) -> bool:
+        """Return whether an event type may have subscribers. Called for every event."""
+        by_type = self._by_type
+        return any(name in by_type for name in _index_keys(event_type))
+
+    def needs_sender(self, event: Attributes) -> bool:
+        """Return whether an event's subscribers may depend on the function that its source names."""
+        return may_name_function(event[SOURCE]) and any(
+            SOURCE in on.lower() for on in self.candidate_filters(event)
+        )
+
+    def matching(self, event: Attributes, sender: FunctionId | None = None) -> list[FunctionId]:
+        """Return an event's subscribers, sorted. `sender` is the function that its source names."""
+        return self._match(event, self._audience_of(event), sender)
+
+    def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
+        """Return the functions that would match if the event belonged to their tenant, sorted.
+
+        Stages are omitted, because they are meant to have the same subscriptions as production.
+        """
+        tenant = tenant_of(event)
+        if stages.stage_of(tenant):
+            return []
+        return self._match(event, lambda function: not function.stage and function.third_party_id != tenant)
+
+    def candidate_filters(self, event: Attributes) -> set[str]:
+        """Return the `spec.on` of each function that could match an event of this type, source and tenant."""
+        by_type, subscriptions = self._by_type, self._subscriptions
+        is_eligible = self._audience_of(event)
+        return {
+            subscriptions.get(function, Subscription()).on
+            for name in _index_keys(event["type"])
+            for function in by_type.get(name, ())
+            if is_eligible(function)
+        }
+
+    def _audience_of(self, event: Attributes) -> Callable[[FunctionId], bool]:
+        """Return the test for the functions that may receive an event. Shared sources reach no stage."""
+        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
+        return lambda function: function.third_party_id == tenant or (is_shared and not function.stage)
+
+    def _match(
+        self, event: Attributes, is_eligible: Callable[[FunctionId], bool], sender: FunctionId | None = None
+    ) -> list[FunctionId]:
+        by_type, event_type = self._by_type, event["type"]
+        if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):
+            return []
+        # Another tenant, which a shared source reaches, may have its own function with the sender's name.
+        by_tenant = {sender.third_party_id: AliasedEvent(event, source_aliases(sender))} if sender else {}
+        return sorted(
+            {
+                function
+                for name in _index_keys(event_type)
+                for function, filters in by_type.get(name, {}).items()
+                if is_eligible(function)
+                for matches in filters
+                if matches(by_tenant.get(function.third_party_id, event))
+                and not _is_own_response(function, event)
+            }
+        )
+
+    def types_of(self, tenant: str) -> list[str]:
+        """Return the exact types that a tenant's functions subscribe to, sorted."""
+        return sorted(
+            name
+            for name, subscribers in self._by_type.items()
+            if not name.endswith(WILDCARD)
+            and any(function.third_party_id == tenant for function in subscribers)
+        )
+
+    def is_shared_source(self, event: Attributes) -> bool:
+        """Return whether the functions of all tenants can receive an event."""
+        source = event["source"]
+        if stages.stage_of(tenant_of(event)):
+            return False
+        if self._isolates_tenants and tenant_of(event) != tenant_of({"source": source}):
+            return False
+        if source in self._shared or source.startswith(self._shared_prefixes):
+            return True
+        return ANY_SOURCE in self._shared and not tenant_of(event)
+
+
+def _index_keys(event_type: str) -> Iterator[str]:
+    """Yield the index keys for a type: the type itself and, for custom events, its prefixes."""
+    yield event_type
+    if is_custom_type(event_type):
+        yield from (
+            event_type[:length] + WILDCARD for length in range(min(len(event_type), _MAX_PREFIX_LENGTH) + 1)
+        )
+
+
+def _copy_with(mapping: Mapping[FunctionId, Any], function: FunctionId, value: Any) -> dict[FunctionId, Any]:
+    """Return a copy with one function's value replaced, or removed if the value is None."""
+    copy = dict(mapping)
+    if value is None:
+        copy.pop(function, None)
+    else:
+        copy[function] = value
+    return copy
+
+
+def _parse_filters(on: str) -> dict[str, tuple[Filter, ...]]:
+    """Return filters by type. A corrupted annotation has none, and drift detection reports it."""
+    filters: dict[str, tuple[Filter, ...]] = {}
+    try:
+        for entry in json.loads(on or "[]"):
+            matches = matcher(entry)
+            for event_type in types_of(entry) or (WILDCARD,):
+                name = (
+                    event_type[:-1][:_MAX_PREFIX_LENGTH] + WILDCARD
+                    if event_type.endswith(WILDCARD)
+                    else event_type
+                )
+                filters[name] = (*filters.get(name, ()), matches)
+    except (ValueError, TypeError, KeyError, AttributeError):
+        return {}
+    return filters
+
+
+def _is_own_response(function: FunctionId, event: Attributes) -> bool:
+    """Return whether an event is the function's own response, which would invoke it forever."""
+    if not event["type"].startswith(f"{TYPE_PREFIX}response."):
+        return False
+    return bool(event["source"] == default_source(function))

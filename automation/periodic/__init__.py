@@ -1,0 +1,1 @@
+"""Runs periodic tasks, and decides which replica runs each. Most tasks are in `automation.background`."""

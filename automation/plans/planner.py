@@ -1,0 +1,520 @@
+"""Computes what an event would change up to the end of its build, and applies the approval gates.
+
+An event whose plan triggers a gate waits for approval. The same event with that plan's ID approves it.
+"""
+
+import datetime
+import difflib
+import hashlib
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import IO, Final
+
+from automation.builds import revision_code
+from automation.builds.preparation import PreparedContext
+from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
+from automation.durable.open_runs import OpenRuns
+from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
+from automation.events.model import (
+    BuildComplete,
+    BuildFailed,
+    BuildRequest,
+    BuildStart,
+    EventMeta,
+    FunctionDeploy,
+    FunctionId,
+    FunctionPromote,
+    FunctionRollback,
+    Reply,
+)
+from automation.function_stacks import records
+from automation.functions import access, approval_policy, replay_tests, replies
+from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions.commands import ApplyStack, SendReply
+from automation.functions.description import describe_rollout
+from automation.functions.inputs import EventInput
+from automation.functions.plan_model import (
+    CHANGED,
+    NEW,
+    REMOVED,
+    CodeChange,
+    Demand,
+    FileChange,
+    PendingApproval,
+    Plan,
+    Step,
+    service_demand,
+)
+from automation.functions.plan_permissions import Permission
+from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
+from automation.functions.program import function_args, function_program, history_settings_of, with_url
+from automation.functions.replies import Decision
+from automation.functions.state import Deployment, FunctionState
+from automation.functions.state_machine import after_build, decide
+from automation.invocations.job_runs import max_concurrent_jobs
+from automation.plans.approval_gate_tracker import ApprovalGates
+from automation.plans.pending_plan_index import PendingPlanIndex
+from automation.ports import DeploymentEngine, SourceStore
+from automation.quotas.enforcement import Usage
+from automation.settings import AutomationSettings
+from automation.source import build_context
+from components.manifests import function as manifests
+from components.settings.tenant_quotas import Quota
+from kn_common import textfiles
+from kn_common.system import System
+
+# Compares the function's files in two build contexts.
+
+_MAX_FILE_BYTES: Final = 512 * 1024
+_MAX_FILE_LINES: Final = 10_000
+"""Larger files are not compared by line, because that could take minutes."""
+_MAX_TOTAL_BYTES: Final = 4 * 1024 * 1024
+"""Maximum size of one context's text that is held in memory."""
+
+
+@dataclass(frozen=True)
+class FileContent:
+    """Content of one file."""
+
+    digest: str
+    """Digest of the bytes and the executable bit."""
+    text: str | None
+    """None if the file is binary or too large."""
+
+
+def read_files(context: IO[bytes], handler: str) -> dict[str, FileContent]:
+    """Return the function's files in a build context, by path.
+
+    The context must be at its start, and is rewound afterwards. `handler` is the build's. Raises
+    DependencyUnavailable.
+    """
+    by_path: dict[str, FileContent] = {}
+    executable: set[str] = set()
+    budget = _MAX_TOTAL_BYTES
+    with build_context.open_source_files(context, handler, executable) as files:
+        for path, size, chunks in files:
+            digest, data = hashlib.sha256(), bytearray()
+            keeps_text = size <= min(budget, _MAX_FILE_BYTES)
+            for chunk in chunks:
+                digest.update(chunk)
+                data += chunk if keeps_text else b""
+            budget -= len(data)
+            mode = "x" if path in executable else ""
+            by_path[path] = FileContent(
+                digest.hexdigest() + mode, _decode_text(bytes(data), path) if keeps_text else None
+            )
+    context.seek(0)
+    return by_path
+
+
+def diff_files(before: Mapping[str, FileContent], after: Mapping[str, FileContent]) -> tuple[FileChange, ...]:
+    """Return the files that differ, sorted by path."""
+    return tuple(
+        _diff_file(path, before.get(path), after.get(path))
+        for path in sorted({*before, *after})
+        if before.get(path) != after.get(path)
+    )
+
+
+def _diff_file(path: str, old: FileContent | None, new: FileContent | None) -> FileChange:
+    texts = [content.text if content else "" for content in (old, new)]
+    lines = None
+    if None not in texts:
+        before, after = ((text or "").splitlines() for text in texts)
+        if max(len(before), len(after)) <= _MAX_FILE_LINES:
+            lines = tuple(difflib.unified_diff(before, after, lineterm=""))[2:]
+    return FileChange(path=path, change=NEW if not old else CHANGED if new else REMOVED, lines=lines)
+
+
+def _decode_text(data: bytes, path: str) -> str | None:
+    try:
+        return textfiles.decode(data, path)
+    except textfiles.UnreadableText:
+        return None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Planner:
+    """Previews stack updates, and closes pending approvals whose events are not applied."""
+
+    settings: AutomationSettings
+    stacks: DeploymentEngine
+    store: SourceStore
+    gates: ApprovalGates
+    plans: PendingPlanIndex
+    open_runs: OpenRuns
+    clock: Callable[[], datetime.datetime]
+    system: System
+
+    def preview(self, before: FunctionState, after: FunctionState) -> tuple[Step, ...]:
+        """Return the steps of the stack update between two states. Raises PlatformError."""
+        return self.stacks.preview(after.function.stack, function_program(after, self.settings, before))
+
+    def expire(self, function: FunctionId) -> bool:
+        """Record that an approval has expired. Return False if none has. Raises PlatformError."""
+        now = self.clock()
+        expired = self._close_pending(
+            function, lambda state: approval_policy.with_expiry(state, now), EXPIRED
+        )
+        return expired is not None
+
+    def reject(self, function: FunctionId, plan_id: str, outcome: ApprovalOutcome) -> PendingApproval | None:
+        """Record that a plan is rejected and return it, or return None if it is not pending.
+
+        Raises PlatformError.
+        """
+        now = self.clock()
+
+        def apply_rejection(state: FunctionState) -> FunctionState:
+            current = approval_policy.with_expiry(state, now)
+            after = approval_policy.with_rejection(current, plan_id, outcome, now)
+            return state if after is current else after
+
+        return self._close_pending(function, apply_rejection, REJECTED)
+
+    def _close_pending(
+        self, function: FunctionId, transform: Callable[[FunctionState], FunctionState], outcome: str
+    ) -> PendingApproval | None:
+        """Record that a plan is no longer pending, and return it. None if `transform` changes nothing."""
+
+        def message(state: FunctionState) -> str:
+            return (
+                f"{state.pending_approval.type} {state.pending_approval.id}: {outcome}"
+                if state.pending_approval
+                else outcome
+            )
+
+        stack = records.find_stack(self.stacks, function)
+        states = records.rewrite(self.stacks, self.settings, stack, transform, message, self.system)
+        if states is None:
+            return None
+        self.gates.after(*states, None)
+        return states[0].pending_approval
+
+
+class PlannedEvent:
+    """The changes that an event would make. Creating it has no side effects.
+
+    `pending` is the event that is pending approval, if any. `quota_usage` is the tenant's usage after the
+    event, for the quotas that it increases. The constructor raises PlatformError.
+    """
+
+    def __init__(
+        self,
+        request: EventInput,
+        before: FunctionState,
+        decision: Decision,
+        context: PreparedContext | None,
+        pending: PendingApproval | None,
+        planner: Planner,
+        now: datetime.datetime,
+        quota_usage: Mapping[Quota, Usage],
+    ) -> None:
+        self.quota_usage = quota_usage
+        self.request, self.before, self.context = request, before, context
+        self.pending, self.planner = pending, planner
+        state, commands = decision
+        reply = next(command.reply for command in commands if isinstance(command, SendReply))
+        self.reply = with_url(reply, state, planner.settings)
+        """The reply that the event would get."""
+        if reply.status == replies.HELD:
+            state = decide(before, replace(request, passes_replay_test=True), now)[0]
+        self.state = state
+        """The state after the event."""
+        updates = any(isinstance(command, ApplyStack) for command in commands)
+        self.final_state = after_build(state, request, now) if updates and not reply.repeated else state
+        """The state after the build that the event starts, or else after the event."""
+        steps = planner.preview(before, replace(self.final_state, build=state.build)) if updates else ()
+        self.why_tests_end = replay_tests.replay_test_loss_reason(
+            before, self.final_state, planner.settings.functions.keeping
+        )
+        """Why the event makes replay tests impossible for the function. Empty if it does not."""
+        self.plan = Plan(
+            version=approval_policy.basis_digest(before),
+            steps=steps,
+            runs=planner.open_runs.counts(before.function) if steps and before.may_have_runs else {},
+            jobs=(before.jobs, self.final_state.jobs),
+            jobs_at_once=max_concurrent_jobs(planner.settings, before.function.owner),
+            running=None
+            if before.jobs == self.final_state.jobs
+            else _current_demand(before, planner.settings),
+            harmed=math.inf if self.why_tests_end else _count_regressions(before, state),
+            restored_rights=_restored_permissions(request, before, self.final_state),
+        )
+
+    @property
+    def plan_id(self) -> str:
+        """The plan's ID."""
+        return self.plan_ids[0]
+
+    @cached_property
+    def plan_ids(self) -> tuple[str, ...]:
+        """The IDs with which this or an identical event can approve the plan."""
+        event = self.request.event
+        canary = event.canary if isinstance(event, FunctionDeploy) else ()
+        contents = approval_policy.plan_contents(
+            self.before, self.state, self.plan, self._code_identity(), canary
+        )
+        return approval_policy.plan_id(self.before.function, contents), legacy_plan_id(contents)
+
+    @property
+    def outcome_digest(self) -> str:
+        """The digest of the build outcome that an approver sees. Empty if there is no build."""
+        if isinstance(self.request.event, BuildComplete):
+            return approval_policy.build_outcome_digest(self.final_state, self.before.canary, self.plan)
+        if self.final_state is self.state:
+            return ""
+        return approval_policy.build_outcome_digest(self.final_state, self.state.canary, self.plan)
+
+    @cached_property
+    def summary(self) -> tuple[SummaryLine, ...]:
+        """The plan's human-readable summary."""
+        changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code)
+        return *changes, *self._replay_test_lines(), *self._quota_lines()
+
+    def _quota_lines(self) -> list[SummaryLine]:
+        configured = self.planner.settings.tenants.quotas_of(self.before.function.owner)
+        return [
+            SummaryLine(
+                about="quota",
+                text=f"{quota}: {usage.used} of {usage.limit} after this change",
+                attention=usage.used == usage.limit,
+            )
+            for quota, usage in self.quota_usage.items()
+            if quota in configured
+        ]
+
+    @property
+    def supports_replay_test(self) -> bool:
+        """Whether a replay test could evaluate the event's result."""
+        old, new = self.before.serving, self.final_state.deployment
+        if not (old and new and isinstance(self.request.event, BuildRequest)):
+            return False
+        if not replay_tests.may_differ(old, new) or replay_tests.replay_test_unsupported_reason(
+            self.before.function, old, new
+        ):
+            return False
+        return not history_settings_of(old, self.planner.settings).off
+
+    def _replay_test_lines(self) -> list[SummaryLine]:
+        event, replay_test = self.request.event, self.before.replay_test
+        if self.why_tests_end and self.request.differing_calls is not None:
+            text = f"replay tests can no longer evaluate the function: {self.why_tests_end}"
+            return [SummaryLine(about="calls", text=text, attention=True)]
+        if isinstance(event, FunctionPromote) and event.replay_test and replay_test:
+            text = replay_test.verdict.text if replay_test.verdict else "the replay test has not finished"
+            return [SummaryLine(about="calls", text=text, attention=self.plan.harmed > 0)]
+        is_required = self.request.differing_calls is not None or getattr(event, "tries", False)
+        line = SummaryLine(about="calls", text="a replay test runs before the rollout")
+        return [line] if is_required and self.supports_replay_test else []
+
+    @cached_property
+    def code(self) -> CodeChange | None:
+        """The code changes relative to the running revision, or None if there are none."""
+        return _code_change(
+            self.before, self.final_state, self.context, self.planner.store, self.planner.settings
+        )
+
+    @property
+    def gates(self) -> tuple[str, ...]:
+        """Names of the rules that make the event wait for approval."""
+        return self.rules if self.rules and not self.is_approved else ()
+
+    @cached_property
+    def rules(self) -> tuple[str, ...]:
+        """Names of the rules that the plan triggers."""
+        if self._is_report:
+            return ()
+        return approval_policy.matching_rules(self.planner.gates.rules_for(self.before.function), self.plan)
+
+    @property
+    def _is_report(self) -> bool:
+        """Whether the event is a build's result that leads to no deployment.
+
+        It only ends the build, or repeats it in full. Gates hold changes, and no user has requested that one.
+        """
+        is_result = isinstance(self.request.event, BuildComplete | BuildFailed)
+        return is_result and self.final_state.deployment == self.before.deployment
+
+    @property
+    def is_approved(self) -> bool:
+        """Whether the event's result was already approved when its build started."""
+        build, deployment = self.before.build, self.final_state.deployment
+        has_same_handler = build and deployment and build.handler == deployment.handler
+        return bool(self.before.approved and has_same_handler) and self.before.approved == self.outcome_digest
+
+    def dry_run_reply(self) -> Reply:
+        """Return the reply to a dry run: the plan, and the reply that the event would get."""
+        event = self.request.event
+        plan_reply = replies.planned(event.meta, self.before, self.state, self.plan, self.plan_id, self.reply)
+        revisions = [
+            state.deployment and state.deployment.number for state in (self.before, self.final_state)
+        ]
+        extra_fields = {
+            "summary": [line.as_json() for line in self.summary],
+            "code": self.code and self.code.as_json(),
+            "revision_before": revisions[0],
+            "revision_after": revisions[1],
+            "rollout": describe_rollout(self.final_state.rollout) if self.final_state.rollout else None,
+            "reason": getattr(event, "reason", "") or None,
+            "gates": list(self.gates),
+            "upgrade_only": bool(self.plan.steps)
+            and is_upgrade_only(self.before, self.final_state, self.code),
+            "can_be_tried": self.supports_replay_test,
+            "widens_access": access.describe_widening(self.before, self.final_state) or None,
+        }
+        return replace(plan_reply, fields={**plan_reply.fields, **extra_fields})
+
+    def approves(self, meta: EventMeta) -> bool:
+        """Whether the event's plan ID matches its current plan."""
+        return meta.plan_id in self.plan_ids or self._matches_legacy_approval(meta)
+
+    def _matches_legacy_approval(self, meta: EventMeta) -> bool:
+        """Whether an earlier release recorded this plan ID for the event, and the plan is unchanged."""
+        if self.pending is None or self.pending.plan_id != meta.plan_id:
+            return False
+        steps = self.planner.preview(self.before, self.state)
+        return matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
+
+    def _code_identity(self) -> list[object] | None:
+        """Return a description of the code that the event builds, without the platform's own files."""
+        if self.context is None:
+            return None
+        event = self.request.event
+        assert isinstance(event, BuildRequest)
+        digest = build_context.source_digest(self.context.archive, self.context.build.handler)
+        location = event.source_bucket, event.source_prefix
+        return [digest, event.force, event.priority, event.language, event.runtime, *location]
+
+
+def apply_gates(planned: PlannedEvent, decision: Decision, now: datetime.datetime) -> tuple[Decision, str]:
+    """Return the decision on an event, and the digest of its approved build outcome.
+
+    If the event must wait for approval, that becomes the decision. The result of a build that was approved
+    when it started passes the gates. So does a rebuild of the running revision's missing image. Raises
+    PlanOutdated and ApprovalDenied for an event that approves a plan.
+    """
+    event = planned.request.event
+    if event.meta.plan_id:
+        _require_approval(planned)
+        return (
+            decision,
+            planned.outcome_digest if planned.rules and event.meta.plan_id in planned.plan_ids else "",
+        )
+    running = planned.before.deployment.number if planned.before.deployment else 0
+    restores = isinstance(event, BuildStart) and event.revision == running > 0
+    if restores or not planned.gates:
+        return decision, planned.outcome_digest if restores else ""
+    return _await_approval(planned, now), ""
+
+
+def _require_approval(planned: PlannedEvent) -> None:
+    """Raise PlanOutdated or ApprovalDenied if the event does not approve its plan."""
+    meta, pending = planned.request.event.meta, planned.pending
+    assert meta.plan_id
+    if not planned.approves(meta):
+        raise PlanOutdated(
+            f"{meta.plan_id} is outdated: the current plan for this event is {planned.plan_id}; send the "
+            "event with dryrun to review the current plan, then approve it"
+        )
+    if meta.sender is None:
+        return
+    matching = pending if pending and pending.plan_id == meta.plan_id else None
+    if reason := approval_policy.denial_reason(
+        meta.sender, meta.plan_id, matching, () if matching else planned.rules
+    ):
+        raise ApprovalDenied(reason)
+
+
+def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
+    """Return the decision that the event waits for approval. Nothing else changes."""
+    meta, before, seconds = planned.request.event.meta, planned.before, planned.planner.gates.expiry_seconds
+    pending = approval_policy.new_pending_approval(
+        meta, planned.plan, planned.plan_id, planned.rules, now, seconds, planned.summary
+    )
+    existing = planned.pending
+    if superseded := approval_policy.superseded_reply(existing, meta):
+        return Decision(before, (SendReply(reply=superseded),))
+    if existing and existing.plan_id == pending.plan_id:
+        pending = approval_policy.merge_senders(existing, pending)
+    elif existing and (existing.source, existing.id) == (pending.source, pending.id):
+        pending = approval_policy.merge_senders(pending, existing)
+    send_reply = SendReply(reply=approval_policy.pending_reply(planned.dry_run_reply(), pending))
+    if pending is existing:
+        planned.planner.plans.add(before.function, existing)
+        return Decision(before, (send_reply,))
+    message = f"{pending.type} {pending.id}: pending approval"
+    return Decision(
+        replace(before, pending_approval=pending), (ApplyStack(message=message, records=True), send_reply)
+    )
+
+
+def _count_regressions(before: FunctionState, after: FunctionState) -> float:
+    """Return the regressions of the replay test that a promotion overrides. Infinite if unfinished."""
+    replay_test = before.replay_test
+    if not (
+        replay_test
+        and replay_test.is_open
+        and after.replay_test
+        and after.replay_test.id == replay_test.id
+        and after.replay_test.revision
+    ):
+        return 0
+    return replay_test.verdict.regressions if replay_test.verdict else math.inf
+
+
+def _restored_permissions(
+    request: EventInput, before: FunctionState, after: FunctionState
+) -> tuple[Permission, ...]:
+    """Return the permission that a rollback gains by accepting credentials that were since replaced."""
+    event = request.event
+    is_rollback = isinstance(event, FunctionRollback) or (isinstance(event, BuildStart) and event.revision)
+    if not (is_rollback and access.restores_credentials(before, after)):
+        return ()
+    return (
+        Permission(f"function {before.function}", "accept earlier tokens or signing keys", configured=True),
+    )
+
+
+def _current_demand(before: FunctionState, settings: AutomationSettings) -> Demand | None:
+    """Return the current demand of the function's instances."""
+    if before.deployment is None:
+        return None
+    return service_demand(manifests.knative_service(function_args(before, before.deployment, settings)))
+
+
+def _code_change(
+    before: FunctionState,
+    after: FunctionState,
+    prepared: PreparedContext | None,
+    store: SourceStore,
+    settings: AutomationSettings,
+) -> CodeChange | None:
+    """Return the differences between the code of two states.
+
+    Returns None if both run the same code, or if the second state runs no code or a prebuilt image.
+    `prepared` is the build that leads to the second state, if any.
+    """
+    old, new = before.deployment, after.deployment
+    if new is None or not new.content_hash or (old and old.content_hash == new.content_hash):
+        return None
+    since = old.number if old else 0
+    if old and not old.content_hash:
+        return CodeChange(since=since, unknown=f"revision {since} runs a prebuilt image")
+
+    def read(deployment: Deployment) -> dict[str, FileContent]:
+        if prepared and prepared.build.content_hash == deployment.content_hash:
+            return read_files(prepared.archive, deployment.handler)
+        try:
+            code = revision_code.read_code(store, settings, after.function, deployment.content_hash)
+        except SourceNotFound:
+            raise SourceNotFound(f"the code of revision {deployment.number} is no longer stored") from None
+        with revision_code.spool_to_file(code) as context:
+            return read_files(context, deployment.handler)
+
+    try:
+        return CodeChange(since=since, files=diff_files(read(old) if old else {}, read(new)))
+    except PlatformError as error:
+        return CodeChange(since=since, unknown=error.message)

@@ -1,0 +1,1 @@
+"""Observes new revisions in the cluster: their readiness, their replay tests and their public addresses."""

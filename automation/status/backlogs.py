@@ -1,0 +1,203 @@
+"""Reads and purges the backlogs of functions, in both delivery modes.
+
+The consumer and the local Broker report their backlogs at BROKER_URL. eventing-rabbitmq reports nothing, so
+the dead-letter service, which has a connection to RabbitMQ, counts the events in a Trigger's queue. Their age
+stays unknown: AMQP shows a message only by delivering it. That service also purges all kinds of queues,
+together with the overflow in the dead-letter queue.
+"""
+
+import asyncio
+import contextlib
+import logging
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final, NamedTuple, Protocol
+
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
+from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.model import BuildRequest, FunctionEvent, FunctionId, FunctionRollback, ServiceDelete
+from automation.functions.backlog import Backlog
+from automation.functions.state import FunctionState, Phase
+from automation.ports import Topology
+from automation.settings import AutomationSettings
+from components import naming
+from components.manifests.rabbitmq_topology import backlog_queue
+from kn_common.system import System
+
+READ_TIMEOUT_SECONDS: Final = 2.0
+"""A function's status does not wait longer for its backlog."""
+REPORT_CACHE_SECONDS: Final = 1.0
+
+_LOG: Final = logging.getLogger(__name__)
+
+
+class QueuesInaccessible(PlatformError):
+    """The environment's settings give the control plane no access to queues."""
+
+    status = 409
+    error_type = "conflict"
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeliveryReport:
+    """What the consumer or the local Broker reports."""
+
+    backlogs: Mapping[str, Backlog] = field(default_factory=dict)
+    """By the subscriber's name, which is a function's Kubernetes name."""
+    stalled_seconds: float = 0.0
+    """The time without progress while events wait."""
+    alarm: str = ""
+    """Why RabbitMQ blocks publishers."""
+
+
+class DeliveryReports(Protocol):
+    """The consumer or the local Broker."""
+
+    def read(self) -> DeliveryReport:
+        """Return the current report within seconds. Raises DependencyUnavailable."""
+
+    def close(self) -> None:
+        """Release connections."""
+
+
+class Purged(NamedTuple):
+    """The numbers of events that a purge has deleted."""
+
+    queued: int
+    overflow: int
+    complete: bool
+    """Whether the whole dead-letter queue was read."""
+
+
+class FunctionQueues(Protocol):
+    """The dead-letter service. Its methods raise PlatformError."""
+
+    def is_configured(self) -> bool:
+        """Return whether there is such a service, and a credential for it."""
+
+    def count(self, queue: str) -> int:
+        """Return the number of events that wait in a queue."""
+
+    def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
+        """Delete a function's overflow, and the events that wait in its queues."""
+
+
+class Backlogs:
+    """Call coroutines from one event loop, and other methods from threads. IDs must have their names."""
+
+    def __init__(
+        self,
+        settings: AutomationSettings,
+        reports: DeliveryReports | None,
+        topology: Topology | None,
+        get_queues: Callable[[], FunctionQueues | None],
+        get_state: Callable[[FunctionId], FunctionState],
+        system: System,
+    ) -> None:
+        self._environment = settings.environment
+        self._has_consumer = not settings.triggers or bool(settings.switching_to)
+        self._reports = reports
+        self._topology = topology if settings.triggers else None
+        self._get_queues = get_queues
+        self._get_state = get_state
+        self._system = system
+        self._threads = BoundedExecutor(what="requests about backlogs are in progress", system=system)
+        self._cached = -math.inf, DeliveryReport()
+
+    async def observe(self, function: FunctionId) -> Backlog | None:
+        """Return a function's backlog, or None if this process observes none."""
+        if not (self._reports or self._topology):
+            return None
+        try:
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+                return await self._threads.run(partial(self._read, function), requester())
+        except TimeoutError:
+            return Backlog(events=None, error=f"no response within {READ_TIMEOUT_SECONDS:g} seconds")
+        except PlatformError as error:
+            return Backlog(events=None, error=error.message)
+
+    async def report(self) -> DeliveryReport | None:
+        """Return a recent report, or None if Triggers deliver new events. Raises PlatformError."""
+        return await self._threads.run(self._read_report, requester()) if self._reports else None
+
+    async def purge(self, function: FunctionId) -> Purged:
+        """Delete the events that wait for a function. Raises PlatformError."""
+        return await self._threads.run(partial(self._purge, function), requester())
+
+    @contextlib.contextmanager
+    def purge_deleted(self, event: FunctionEvent) -> Iterator[None]:
+        """Keep the events of a deleted function from its successor, while the block processes an event.
+
+        A deletion does not depend on the purge. Creating the function again repeats it, and fails with
+        PlatformError unless it succeeds. A Trigger needs neither, because its queue is deleted with it.
+        """
+        applies = self._has_consumer and not event.meta.dry_run and self._find_queues()
+        if applies and isinstance(event, BuildRequest | FunctionRollback):
+            try:
+                self._purge_if_deleted(event.function)
+            except PlatformError as error:
+                raise DependencyUnavailable(
+                    f"cannot create {event.function} again until its earlier events are purged: "
+                    + error.message
+                ) from error
+        yield
+        if applies and isinstance(event, ServiceDelete):
+            try:
+                self._purge_if_deleted(event.function)
+            except PlatformError as error:
+                extra = {"kl_function": str(event.function), "kl_error": error.message}
+                _LOG.warning("failed to purge the backlog of a deleted function", extra=extra)
+
+    def close(self) -> None:
+        """Release threads."""
+        self._threads.close()
+
+    def _read(self, function: FunctionId) -> Backlog:
+        """Return the sum of a function's queues. It has several while the delivery mode is switched."""
+        backlog = self._read_report().backlogs.get(function.name, Backlog())
+        unreported = self._trigger_queues(function) if self._reports else self._all_queues(function)
+        count = sum(self._require_queues().count(queue) for queue in unreported)
+        return replace(backlog, events=(backlog.events or 0) + count, age_seconds=None) if count else backlog
+
+    def _read_report(self) -> DeliveryReport:
+        expires_at, report = self._cached
+        if self._reports and expires_at <= self._system.monotonic():
+            report = self._reports.read()
+            self._cached = self._system.monotonic() + REPORT_CACHE_SECONDS, report
+        return report
+
+    def _purge(self, function: FunctionId) -> Purged:
+        purged = self._require_queues().purge(function, self._all_queues(function))
+        self._cached = -math.inf, DeliveryReport()
+        return purged
+
+    def _purge_if_deleted(self, function: FunctionId) -> None:
+        state = self._get_state(function)
+        has_more = state.phase is Phase.DELETED
+        while has_more:
+            purged = self._purge(state.function)
+            has_more = purged.overflow > 0 and not purged.complete
+
+    def _trigger_queues(self, function: FunctionId) -> Sequence[str]:
+        return self._topology.list_trigger_queues(function.name) if self._topology else ()
+
+    def _all_queues(self, function: FunctionId) -> Sequence[str]:
+        if self._environment == "local":
+            return [function.name]
+        own = backlog_queue(naming.events_queue(self._environment), function.name)
+        return [*self._trigger_queues(function), *([own] if self._has_consumer else ())]
+
+    def _find_queues(self) -> FunctionQueues | None:
+        queues = self._get_queues()
+        return queues if queues and queues.is_configured() else None
+
+    def _require_queues(self) -> FunctionQueues:
+        if not (queues := self._find_queues()):
+            raise QueuesInaccessible(
+                "access to queues needs the platform's dead-letter service, and a token in serviceApiTokens "
+                "that has the operate permission and no tenant"
+            )
+        return queues

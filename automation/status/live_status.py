@@ -1,0 +1,361 @@
+"""Adds live observations to a function's record, for `automation.functions.status`."""
+
+import asyncio
+import contextlib
+import datetime
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from automation.builds.queue import BuildQueueReader
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
+from automation.durable.runs import DurableRuns
+from automation.errors import PlatformError
+from automation.events.model import FunctionId
+from automation.function_stacks import records
+from automation.function_stacks.function_list import FunctionList, Page, Query
+from automation.functions import approval_policy, public_access, quota_usage
+from automation.functions.address_status import AddressProblem
+from automation.functions.backlog import LARGE_EVENTS, Backlog
+from automation.functions.conditions import Reason
+from automation.functions.description import describe
+from automation.functions.failure_groups import was_rejected
+from automation.functions.program import replay_test_job_name
+from automation.functions.remedies import is_trigger_missing
+from automation.functions.rollouts import TYPICAL_START_TIME
+from automation.functions.state import BuildStatus, FunctionState, Phase
+from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
+from automation.invocations.function_triggers import FunctionTriggers
+from automation.invocations.job_runs import JobRuns
+from automation.invocations.process_exits import ProcessExits
+from automation.ports import DeploymentEngine
+from automation.rollouts.public_addresses import PublicAddresses
+from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver
+from automation.runs.outcomes import OutcomeQuery, RecentOutcomes
+from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
+from automation.runs.store import MAX_LIMIT, Failures, Runs
+from automation.settings import AutomationSettings
+from automation.status.backlogs import Backlogs
+from components import naming
+from components.settings.delivery import group_by_trigger
+from kn_common.system import System
+
+Json = Mapping[str, Any]
+_T = TypeVar("_T")
+
+MAX_INSPECTED: Final = 50
+"""Maximum number of functions per page that are inspected live. Others use only their records."""
+_INSPECT_CONCURRENCY: Final = 4
+_MAX_BACKLOGS: Final = 5
+_TRIGGER_REFRESH_TIMEOUT_SECONDS: Final = 1.0
+"""How long a list waits for its functions' Triggers to be read. Later results show in the next list."""
+_IN_PROGRESS_PHASES: Final = (Phase.BUILDING, Phase.UPDATING)
+
+
+class LiveStatus:
+    """Combines records with live data, and omits what cannot be observed.
+
+    Use it from one event loop only.
+    """
+
+    def __init__(
+        self,
+        *,
+        settings: AutomationSettings,
+        stacks: DeploymentEngine,
+        function_list: FunctionList,
+        build_queue: BuildQueueReader,
+        addresses: PublicAddresses,
+        rollouts: RolloutObserver,
+        triggers: FunctionTriggers,
+        backlogs: Backlogs,
+        call_counts: InvocationMetrics | None,
+        clock: Callable[[], datetime.datetime],
+        system: System,
+        runs: Runs,
+        outcomes: RecentOutcomes,
+        durable: DurableRuns,
+        job_runs: JobRuns,
+        process_exits: ProcessExits,
+    ) -> None:
+        self._settings = settings
+        self._stacks = stacks
+        self._function_list = function_list
+        self._build_queue = build_queue
+        self._addresses = addresses
+        self._rollouts = rollouts
+        self._triggers = triggers
+        self._backlogs = backlogs
+        self._call_counts = call_counts
+        self._clock = clock
+        self._system = system
+        self._runs = runs
+        self._outcomes = outcomes
+        self._durable = durable
+        self._job_runs = job_runs
+        self._process_exits = process_exits
+        self._readers = BoundedExecutor(system=system)
+
+    async def describe(self, function: FunctionId) -> Json | None:
+        """Return a function's record as JSON with what it waits for, or None. Raises PlatformError."""
+        return await self._readers.run(lambda: self.describe_blocking(function), requester())
+
+    def describe_blocking(self, function: FunctionId) -> Json | None:
+        """Like `describe`, but block the calling thread."""
+        description = self._describe_without_address(function)
+        if description is None or "public_url" not in description:
+            return description
+        with contextlib.suppress(PlatformError):
+            problems = self._addresses.find_problems({function}, self._clock())
+            if function in problems:
+                problem = problems[function]
+                description["address_problem"] = problem.as_json() if problem else None
+        return description
+
+    def _describe_without_address(self, function: FunctionId) -> dict[str, Any] | None:
+        record, now = records.read(self._stacks, function), self._clock()
+        if not record.is_known:
+            return None
+        state = approval_policy.with_expiry(record.state, now)
+        name = state.function.name
+        description = {**describe(state), "url": self._settings.url_of(name) if state.deployment else None}
+        if address := public_access.public_url(state, self._settings):
+            description["public_url"] = address
+        build = description["build"]
+        if build and build["status"] == BuildStatus.QUEUED and (queue := self._build_queue.read_if_limited()):
+            build["queue"] = queue.position(build["job_name"])
+        with contextlib.suppress(PlatformError):
+            self._add_waits(description, state, now)
+        # If a replaced revision never started, Knative keeps its pods for several minutes.
+        newest: Json = {} if description["rollout"] else next(iter(description["revisions"]), {})
+        last_exit = self._process_exits.last_before(
+            name, self._system.now(), newest.get("knative_revision") or ""
+        )
+        # A later change may have fixed the cause of the exit.
+        if last_exit and last_exit.at.isoformat() > (description["desired_at"] or ""):
+            description["ended"] = {"at": last_exit.at.isoformat(), "why": last_exit.why}
+        return description
+
+    async def status(self, description: Json) -> Status:
+        """Return a function's current status from its description."""
+        function = FunctionId.from_json(description)
+        (failures, failed, error), awaiting_callback, backlog = await asyncio.gather(
+            self._read_failures(function),
+            _or_default(self._durable.awaiting_callback(function), {}),
+            self._backlogs.observe(function) if description["revision"] else asyncio.sleep(0),
+        )
+        return await self._compute_status(
+            description,
+            failed,
+            failures,
+            awaiting_callback.get(function, ()),
+            check_triggers=True,
+            fresh=True,
+            failures_error=error,
+            backlog=backlog,
+        )
+
+    async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, Sequence[Run], str]:
+        """Return a function's failures and their latest runs, or why they cannot be read."""
+        try:
+            failures = await self._runs.failures(function)
+            return failures, await self._runs.failed(failures, fresh=True), ""
+        except PlatformError as error:
+            return None, (), error.message
+
+    async def page(self, query: Query) -> Page:
+        """Return one page of the list of functions, each with its status. Raises PlatformError."""
+        page = await self._readers.run(lambda: self._function_list.page(query), requester())
+        summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
+        failures, awaiting_callback = await asyncio.gather(
+            _or_default(self._runs.failures_of(summaries), {}),
+            _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
+        )
+        rows = {
+            name: {**summary, **_failure_counts(failures.get(name), ())}
+            for name, summary in summaries.items()
+        }
+        ready = [name for name, summary in summaries.items() if summary["phase"] == Phase.READY]
+        with contextlib.suppress(PlatformError, TimeoutError):
+            trigger_refresh = self._readers.run(
+                partial(self._triggers.refresh, ready, MAX_INSPECTED), requester()
+            )
+            await asyncio.wait_for(trigger_refresh, _TRIGGER_REFRESH_TIMEOUT_SECONDS)
+        suspect, semaphore = self._triggers.unreachable, asyncio.Semaphore(_INSPECT_CONCURRENCY)
+
+        async def inspect(name: FunctionId) -> None:
+            async with semaphore:
+                if description := await _or_default(
+                    self._readers.run(partial(self._describe_without_address, name), requester()), None
+                ):
+                    function_failures = failures.get(name)
+                    failed = await _or_default(self._runs.failed(function_failures), ())
+                    status = await self._compute_status(
+                        description,
+                        failed,
+                        function_failures,
+                        awaiting_callback.get(name, ()),
+                        name in suspect,
+                    )
+                    rows[name] |= {"status": status.as_json(), **_failure_counts(function_failures, failed)}
+
+        to_inspect = [
+            name for name in summaries if name in failures or name in awaiting_callback or name in suspect
+        ]
+        to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
+        await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
+        for name, problem in (await self._find_address_problems(summaries)).items():
+            if problem:
+                rows[name]["status"] = add_address_problem(rows[name]["status"], str(name), problem.as_json())
+        return replace(page, functions=tuple(rows.values()))
+
+    async def _find_address_problems(
+        self, summaries: Mapping[FunctionId, Json]
+    ) -> Mapping[FunctionId, AddressProblem | None]:
+        """Return the problems of a page's public addresses, with one request for all of them."""
+        functions = {
+            function
+            for function, summary in summaries.items()
+            if quota_usage.PUBLIC_INSTANCES_FIELD in summary
+        }
+        find = partial(self._addresses.find_problems, functions, self._clock())
+        return await _or_default(self._readers.run(find, requester()), {}) if functions else {}
+
+    async def runs(self, runs: Sequence[Run], max_inspected: int = MAX_LIMIT) -> list[dict[str, Any]]:
+        """Return runs as JSON. The first `max_inspected` running ones include what they wait for."""
+        running = [run for run in runs if run.state == RUNNING][:max_inspected]
+        progress = dict(
+            await self._durable.progress_by_run([run.id for run in running if run.kind == DURABLE])
+        )
+        for run in (run for run in running if run.kind == JOB):
+            if reason := await _or_default(
+                self._readers.run(partial(self._job_runs.pending_reason, run.entry.pod), requester()), ""
+            ):
+                progress[run.id] = {"state": WAITING, "obstacle": reason}
+        return [{**run.as_json(), **progress.get(run.id, {})} for run in runs]
+
+    async def backlog(self) -> Mapping[str, int]:
+        """Return the large event backlogs, by function or else by Trigger."""
+        report = await _or_default(self._backlogs.report(), None)
+
+        def count() -> dict[str, int]:
+            counts, find_by_name = self._call_counts, self._function_list.find_by_name
+            if report:
+                sizes = Counter({name: backlog.events or 0 for name, backlog in report.backlogs.items()})
+                depths = {
+                    name: size for name, size in sizes.most_common(_MAX_BACKLOGS) if size > LARGE_EVENTS
+                }
+            else:
+                depths = dict(counts.backlog()) if counts else {}
+            return {str(find_by_name(trigger) or trigger): events for trigger, events in depths.items()}
+
+        return await _or_default(self._readers.run(count, requester()), {})
+
+    async def find_unready_triggers(self) -> list[str]:
+        """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
+        # Triggers for responses are optional, because a scheduler may be configured outside the stack.
+        delivery = self._settings.delivery
+        own = group_by_trigger(delivery.event_types, is_shared=delivery.eventing_shared_triggers)
+        names = [naming.CUSTOM_EVENTS_TRIGGER, *own]
+        return await _or_default(
+            self._readers.run(partial(self._triggers.find_unready, names), requester()), []
+        )
+
+    def close(self) -> None:
+        """Stop accepting requests."""
+        self._readers.close()
+        self._outcomes.close()
+
+    async def _compute_status(
+        self,
+        description: Json,
+        failed: Sequence[Run],
+        failures: Failures | None,
+        awaiting_callback: Sequence[str],
+        check_triggers: bool,
+        *,
+        fresh: bool = False,
+        failures_error: str = "",
+        backlog: Backlog | None = None,
+    ) -> Status:
+        """Return a function's status, optionally after checking its Triggers."""
+        function = FunctionId.from_json(description)
+        observed = Observed(
+            now=self._system.now(),
+            failed=[run.as_json() for run in failed],
+            has_more=failures is not None and failures.has_more,
+            failures_error=failures_error,
+            backlog=backlog,
+            asking=await self._durable.pending_callbacks(function, awaiting_callback),
+            undelivered=await _or_default(
+                self._readers.run(lambda: self._delivery_problem(description), requester()), ""
+            )
+            if check_triggers
+            else "",
+        )
+        if is_trigger_missing(observed.undelivered):  # The rest of the function may be gone, too.
+            is_missing = self._readers.run(
+                lambda: self._rollouts.services.service(function) is None, requester()
+            )
+            observed = replace(observed, is_missing=await _or_default(is_missing, False))
+        status = status_of(description, observed)
+        if not may_advise_rollback(description, status.first(Reason.CALLS_FAILED)):
+            return status
+        query = OutcomeQuery(function, description["revision"], frozenset(run.kind for run in failed))
+        outcomes = await _or_default(self._outcomes.count(query, fresh=fresh), {})
+        return status_of(description, replace(observed, outcomes=outcomes))
+
+    def _delivery_problem(self, description: Json) -> str:
+        """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""
+        if description["phase"] != Phase.READY:
+            return ""
+        function = FunctionId.from_json(description)
+        has_subscriptions = bool(description["revisions"][0]["configuration"].get("on"))
+        problem = self._triggers.check_delivery(function, takes_others=has_subscriptions)
+        return problem.why if problem else ""
+
+    def _add_waits(self, description: dict[str, Any], state: FunctionState, now: datetime.datetime) -> None:
+        """Add what a slow revision or build is waiting for, such as a node."""
+        rollout, build = state.rollout, state.build
+        if rollout and rollout.is_starting and now - rollout.began_at >= TYPICAL_START_TIME:
+            observation = self._rollouts.observe_function(state.function)
+            if (
+                observation
+                and observation.message
+                and state.deployment
+                and observation.number == state.deployment.number
+            ):
+                description["rollout"]["waits"] = observation.message
+        is_slow = (
+            build
+            and build.status is BuildStatus.RUNNING
+            and now - (build.started_at or now) >= TYPICAL_START_TIME
+        )
+        if build and is_slow and state.has_job and (reason := self._job_runs.pending_reason(build.job_name)):
+            description["build"]["waits"] = reason
+        is_waiting = (
+            state.replay_test
+            and state.replay_test.is_running
+            and now - state.replay_test.began_at >= TYPICAL_START_TIME
+        )
+        if is_waiting and (reason := self._job_runs.pending_reason(replay_test_job_name(state))):
+            description["trial"]["waits"] = reason
+
+
+def _failure_counts(failures: Failures | None, failed: Sequence[Run]) -> dict[str, Any]:
+    """Return the last day's failed invocations, except those that succeeded, were dismissed or rejected."""
+    if failures is None:
+        return {"failed_calls": 0, "last_failure": None}
+    resolved = sum(run.state in (SUCCEEDED, CANCELLED) or was_rejected(run.as_json()) for run in failed)
+    return {"failed_calls": failures.count - resolved, "last_failure": failures.runs[0]}
+
+
+async def _or_default(awaitable: Awaitable[_T], default: _T) -> _T:
+    try:
+        return await awaitable
+    except PlatformError:
+        return default

@@ -1,0 +1,30 @@
+"""Reports what tenants use of their quotas."""
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping
+
+from automation.dependencies import Dependencies
+from automation.quotas.jobs import read_running_jobs
+from automation.secrets.function_secrets import list_indexed
+from components import stages
+from components.settings.tenant_quotas import Quota
+
+
+def read_usage(tenant: str, deps: Dependencies) -> Mapping[str, Counter[str]]:
+    """Return the usage of functions, storage, builds, Jobs and Secrets by tenant. Raises PlatformError.
+
+    Stages count towards their tenant. An empty `tenant` selects all tenants that use anything.
+    """
+    usage = defaultdict[str, Counter[str]](Counter)
+    recorded = deps.quotas.read_functions(tenant) | read_running_jobs(deps.job_runs.queue(), tenant)
+    for function, amounts in (recorded | deps.storage_quota.read_usage(tenant)).items():
+        usage[function.owner].update(amounts)
+    stage_ids = {name.third_party_id for name, amounts in recorded.items() if amounts.get(Quota.STAGES)}
+    for name, count in Counter(map(stages.owner_of, stage_ids)).items():
+        usage[name][Quota.STAGES] = count
+    for function in list_indexed(deps.objects, tenant):
+        usage[function.owner][Quota.SECRETS] += 1
+    for quota, queue in ((Quota.BUILDS, deps.build_queue.read()), (Quota.JOBS, deps.job_runs.queue())):
+        for name, running in queue.running.items():
+            usage[name][quota] = running
+    return {name: used for name, used in usage.items() if used and tenant in ("", name)}

@@ -1,0 +1,1 @@
+"""The control plane's clients of the dead-letter service."""

@@ -1,0 +1,261 @@
+"""Client of the dead-letter service, for the REST API, the console and retries of runs."""
+
+import contextlib
+import datetime
+import json
+import logging
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import product
+from typing import Any, Final
+from urllib.parse import unquote, urlencode, urlsplit
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
+from automation.adapters.http.failures import describe_response
+from automation.app import Automation
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
+from automation.dead_letters.causes import SUBSCRIBER_DOWN
+from automation.dead_letters.filters import MAX_COUNT
+from automation.dead_letters.redaction import redact_dead_letter
+from automation.dead_letters.stores import DeadLetterQueue
+from automation.errors import DependencyUnavailable, PlatformError, StackBusy
+from automation.events.model import FunctionId
+from automation.events.trace_context import CORRELATION_HEADER
+from automation.invocations.start_events import start_event_id
+from automation.runs.record import CALL, Run
+from components.event_paths import FUNCTION_DELIVERY_PATH
+from components.settings.token_rules import OPERATE
+from service.auth.data_access import DataAccess
+from service.auth.sessions import PERMISSIONS_HEADER, SCHEME, Sessions
+from service.auth.tokens import Holder
+from service.http.errors import AccessDenied, NotFound, StateConflict
+from service.http.request_body import read_body
+from service.http.responses import JSONResponse
+from service.logs import fields
+from service.routes.routing import Endpoint
+
+PATHS: Final = {
+    "/api/dlq": "GET",
+    "/api/dlq/letters": "GET",
+    "/api/dlq/letters/{letter}": "GET",
+    "/api/dlq/letters/{letter}/replay": "POST",
+    "/api/dlq/replay": "POST",
+    "/api/dlq/purge": "POST",
+}
+
+_MAX_EXIT_DELAY: Final = datetime.timedelta(seconds=30)
+"""Maximum time between a function's exit and the dead letter that it caused."""
+_MAX_CONCURRENT: Final = 1
+"""Requests of one tenant that are forwarded at a time. Each locks the queue for all tenants."""
+_MAX_QUEUED: Final = 16
+_CONNECTIONS: Final = 4
+_MAX_BODY_BYTES: Final = 64 * 1024
+_BODY_TIMEOUT_SECONDS: Final = 10.0
+_FORWARDED_HEADERS: Final = ("content-type", "retry-after", "www-authenticate", "allow")
+
+_LETTERS: Final = "/api/dlq/letters"
+_PURGE: Final = "/api/dlq/purge"
+_RELAY_URL: Final = re.compile(
+    "https?://[^/]+" + FUNCTION_DELIVERY_PATH.format(third_party_id=r"([\w.-]+)", parser_id=r"([\w.-]+)"),
+    re.ASCII,
+)
+logger = logging.getLogger(__name__)
+
+
+class DeadLetterGateway:
+    """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
+
+    That service has no access to the cluster or to function records. This class therefore adds the reasons
+    for process exits, and removes masked data.
+    """
+
+    def __init__(self, url: str, automation: Automation) -> None:
+        self._automation = automation
+        self._client = DeadLetterClient(url, connections=_CONNECTIONS) if url else None
+        self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
+
+    def endpoints(self) -> list[Endpoint]:
+        """Return the endpoints. The dead-letter service checks the forwarded tokens again."""
+        return [Endpoint(method, path, self._forward) for path, method in PATHS.items()]
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether a dead-letter service is configured."""
+        return self._client is not None
+
+    async def request(
+        self,
+        request: Request,
+        method: str,
+        target: str,
+        body: bytes = b"",
+        content_type: str = "application/json",
+    ) -> DeadLetterResponse:
+        """Send a request with the user's credentials. `target` is path and query. Raises PlatformError."""
+        client = self._require_client()
+        headers = {
+            "authorization": request.state.handed_on,
+            "content-type": content_type,
+            CORRELATION_HEADER: request.state.context.correlation_id,
+            PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
+        }
+        response = await self._readers.run(lambda: client.forward(method, target, headers, body), requester())
+        has_purged = response.status == 200 and unquote(urlsplit(target).path) == _PURGE
+        if has_purged and (run_ids := json.loads(response.body).get("run_ids")):
+            await self._dismiss_runs(run_ids, request.state.holder.name)
+        if method != "GET" or response.status != 200:
+            return response
+        document = json.loads(response.body)
+        for letter in (document, *document.get("letters", ())):
+            await self._name_receiver(letter)
+        visible = await DataAccess.for_request(self._automation, request).dead_letters(
+            self._add_exit_reason(document)
+        )
+        return replace(response, body=bytes(JSONResponse(visible).body))
+
+    async def purge_stage(self, sessions: Sessions, tenant_id: str) -> None:
+        """Delete the dead letters of a stage, with a session that reaches no others. Raises PlatformError.
+
+        Without a dead-letter service, or a token that may purge, nothing is deleted.
+        """
+        session = sessions.for_forwarding(OPERATE, Holder(rights=frozenset({OPERATE}), tenant=tenant_id))
+        if not (self._client and session):
+            return
+        headers = {"authorization": SCHEME + session, "content-type": "application/json"}
+        for queue in DeadLetterQueue:
+            body = json.dumps({"place": queue, "confirm": True, "count": MAX_COUNT}).encode()
+            purge = partial(self._client.forward, "POST", _PURGE, headers, body)
+            while True:
+                response = await self._readers.run(purge, requester())
+                if response.status != 200:
+                    error = StackBusy if response.status == 409 else DependencyUnavailable
+                    raise error(
+                        f"cannot purge dead letters: {describe_response(response.status, response.body)}"
+                    )
+                if not (report := json.loads(response.body))["purged"]:
+                    break
+                await self._dismiss_runs(report["run_ids"], "")
+
+    async def probe(self, path: str) -> bytes:
+        """Return the body of an unauthenticated path of the dead-letter service. Raises PlatformError."""
+        client = self._require_client()
+        return (await self._readers.run(lambda: client.forward("GET", path, {}, b""), requester())).body
+
+    async def _dismiss_runs(self, ids: Sequence[str], by: str) -> None:
+        """Dismiss the runs of purged dead letters. The purge has succeeded, so an error is only logged."""
+        try:
+            await self._automation.runs.dismiss(ids, by)
+        except PlatformError as error:
+            logger.warning(
+                "failed to dismiss the runs of purged dead letters", extra=fields(error=error.message)
+            )
+
+    def _require_client(self) -> DeadLetterClient:
+        if self._client is None:
+            raise NotFound(
+                "no dead-letter queue is configured; set DEAD_LETTERS_URL to the URL of the dead-letter "
+                "service"
+            )
+        return self._client
+
+    async def _name_receiver(self, letter: dict[str, Any]) -> None:
+        """Replace the address through which the control plane relays a delivery with the function's own."""
+        if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
+            with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
+                function = await self._automation.lookups.resolve(FunctionId(*relayed.groups()))
+                letter["error_destination"] = self._automation.deps.settings.url_of(function.name)
+
+    def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:
+        """Return a dead letter, with the reason if its function exited during the last delivery.
+
+        The recorded error then comes from a proxy, which saw only a broken connection.
+        """
+        receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
+        if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and timestamp):
+            return letter
+        name = (urlsplit(receiver).hostname or "").partition(".")[0]
+        dead_lettered_at = datetime.datetime.fromisoformat(timestamp)
+        process_exit = self._automation.process_exits.last_before(name, dead_lettered_at)
+        if process_exit is None or dead_lettered_at - process_exit.at > _MAX_EXIT_DELAY:
+            return letter
+        letter["error_data"] = f"the function exited during this invocation: {process_exit.why}"
+        return letter
+
+    async def _forward(self, request: Request) -> Response:
+        body = await read_body(request, limit_bytes=_MAX_BODY_BYTES, timeout_seconds=_BODY_TIMEOUT_SECONDS)
+        query = request.scope["query_string"].decode("latin-1")
+        target = request.scope["raw_path"].decode("latin-1") + (f"?{query}" if query else "")
+        response = await self.request(
+            request, request.method, target, body, request.headers.get("content-type", "")
+        )
+        headers = {name: response.headers[name] for name in _FORWARDED_HEADERS if name in response.headers}
+        return Response(response.body, response.status, headers=headers)
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._readers.close()
+        if self._client:
+            self._client.close()
+
+
+async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Run) -> dict[str, Any] | None:
+    """Return a run's dead letter with its body and its `place`, or None if none is found.
+
+    Reading the queue hides its messages from other readers, so pages that refresh automatically must not call
+    this.
+    """
+    if run.has_event or run.kind != CALL or run.next_try_at or run.succeeded_first_try:
+        return None
+    try:
+        letter_id, queue = await _find_letter_id(gateway, request, run)
+        if not letter_id:
+            return None
+        target = f"{_LETTERS}/{letter_id}?place={queue}"
+        response = await gateway.request(request, "GET", target)
+    except PlatformError:  # The run is still shown without its data.
+        return None
+    if response.status != 200:
+        return None
+    dead_letter = json.loads(response.body)
+    return {**(redact_dead_letter(dead_letter) if run.is_redacted else dead_letter), "place": queue}
+
+
+async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None:
+    """Replay the dead letter with a run's event. Raises StateConflict if there is none."""
+    letter_id, queue = await _find_letter_id(gateway, request, run)
+    if letter_id:
+        body = json.dumps({"place": queue}).encode()
+        response = await gateway.request(request, "POST", f"{_LETTERS}/{letter_id}/replay", body)
+        report = json.loads(response.body) if response.status in (200, 403) else {}
+        if response.status == 403:
+            raise AccessDenied(report["error"])
+        if report.get("replayed"):
+            return
+        if report:
+            raise DependencyUnavailable(report["stopped"] or report["failures"][0]["error"])
+    raise StateConflict(
+        "the event of this invocation is not stored: it was not sent through the control plane and is "
+        "not in the dead-letter queue; ask its sender to resend it"
+    )
+
+
+async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run) -> tuple[str, str]:
+    """Return the ID and queue of a run's dead letter, or empty strings if there is none."""
+    event = run.entry.event
+    filters = [f"id={start_event_id(run.function, event.source, event.id)}"]
+    if "," not in event.id + event.source:  # The event may have reached the function with its original ID.
+        filters.append(f"id={event.id},source={event.source}")
+    for queue, expression in product(DeadLetterQueue, filters) if gateway.is_enabled else ():
+        query = urlencode({"filter": expression, "count": 1, "place": queue}, errors="replace")
+        response = await gateway.request(request, "GET", f"{_LETTERS}?{query}")
+        if response.status in (409, 429) or response.status >= 500:
+            raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")
+        if response.status == 200 and (matches := json.loads(response.body).get("letters")):
+            return str(matches[0]["id"]), queue
+    return "", ""

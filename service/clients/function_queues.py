@@ -1,0 +1,61 @@
+"""Counts and purges the queues of functions through the dead-letter service.
+
+Only the control plane knows which queues belong to a function. It therefore authorizes the user itself, and
+sends the request with a session that has no tenant.
+"""
+
+import json
+from collections.abc import Sequence
+from typing import Any, Final
+
+from automation.adapters.http.dead_letters import DeadLetterClient
+from automation.adapters.http.failures import describe_response
+from automation.errors import DependencyUnavailable, StackBusy
+from automation.events.model import FunctionId
+from automation.status.backlogs import Purged
+from components.settings.token_rules import OPERATE, READ
+from service.auth.sessions import SCHEME, Sessions
+from service.auth.tokens import Holder
+
+_CONNECTIONS: Final = 4
+
+
+class HttpFunctionQueues:
+    """See FunctionQueues. Thread-safe."""
+
+    def __init__(self, url: str, sessions: Sessions) -> None:
+        self._client = DeadLetterClient(url, connections=_CONNECTIONS) if url else None
+        self._sessions = sessions
+
+    def is_configured(self) -> bool:
+        """See FunctionQueues."""
+        return bool(self._client and self._create_session())
+
+    def count(self, queue: str) -> int:
+        """See FunctionQueues."""
+        return int(self._request("GET", f"/queues/{queue}", b"")["events"])
+
+    def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
+        """See FunctionQueues."""
+        body = json.dumps({"function": str(function), "queues": queues}).encode()
+        report = self._request("POST", "/queues/purge", body)
+        return Purged(report["queued"], report["overflow"], report["complete"])
+
+    def close(self) -> None:
+        """Release connections."""
+        if self._client:
+            self._client.close()
+
+    def _create_session(self) -> str:
+        return self._sessions.for_forwarding(OPERATE, Holder(rights=frozenset({READ, OPERATE})))
+
+    def _request(self, method: str, path: str, body: bytes) -> Any:
+        assert self._client is not None, "callers check `is_configured`"
+        headers = {"authorization": SCHEME + self._create_session(), "content-type": "application/json"}
+        response = self._client.forward(method, path, headers, body)
+        if response.status != 200:
+            error = StackBusy if response.status == 409 else DependencyUnavailable
+            raise error(
+                f"the dead-letter service returned {describe_response(response.status, response.body)}"
+            )
+        return json.loads(response.body)

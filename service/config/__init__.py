@@ -1,0 +1,1 @@
+"""Reads the settings of the servers from environment variables."""

@@ -1,0 +1,1 @@
+"""The endpoints for events, and for the platform's own programs. The REST API is in `service.rest`."""

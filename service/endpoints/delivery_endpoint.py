@@ -1,0 +1,82 @@
+"""The endpoint through which a function's Trigger delivers events when tenants are isolated.
+
+A Trigger's dispatcher publishes any event that its subscriber returns. The subscriber is therefore the
+control plane, which forwards the event to the function and checks the response. It relays the function's
+status, so that the dispatcher retries and dead-letters events as if it had called the function itself.
+"""
+
+from typing import Final
+from weakref import WeakValueDictionary
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation.concurrency.requesters import act_as, requester
+from automation.consumer.function_responses import check_response
+from automation.consumer.http_client import HttpClient
+from automation.dead_letters.causes import status_with_cause
+from automation.events.http_binding import PREFIX, TRACE
+from automation.events.size_limits import MAX_MESSAGE_BYTES
+from automation.events.trace_context import CORRELATION_HEADER
+from components.event_paths import FUNCTION_DELIVERY_PATH
+from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
+from service.dependencies import ServiceDependencies
+from service.events.rejected_events import RejectedEvents
+from service.http.request_body import SMALL_BODY_BYTES, ByteBudget
+from service.rest.parameters import function_from_path
+from service.routes.authorization import INVOKE_PERMISSION, EventAuthenticator
+from service.routes.routing import Endpoint
+
+TENANT_BYTES: Final = 32 * 2**20
+"""Memory for the events that one tenant's functions are processing. Further deliveries wait."""
+
+_FORWARDED_HEADERS: Final = frozenset({"content-type", "prefer", CORRELATION_HEADER, *TRACE})
+_NO_RESPONSE_STATUS: Final = 502
+
+
+class DeliveryEndpoint:
+    """Forwards events to functions. Use it from one event loop only."""
+
+    def __init__(
+        self, service: ServiceDependencies, authenticator: EventAuthenticator, rejected: RejectedEvents
+    ) -> None:
+        self._service = service
+        self._authenticator = authenticator
+        self._rejected = rejected
+        self._http = HttpClient()
+        self._budgets = WeakValueDictionary[str, ByteBudget]()
+
+    def endpoints(self) -> list[Endpoint]:
+        """Return the endpoints."""
+        return [Endpoint("POST", FUNCTION_DELIVERY_PATH, self._deliver)]
+
+    def close(self) -> None:
+        """Release connections."""
+        self._http.close()
+
+    async def _deliver(self, request: Request) -> Response:
+        function = function_from_path(request)
+        act_as(requester(function.owner))
+        function = await self._service.automation.lookups.resolve(function)
+        url = self._service.automation.deps.settings.url_of(function.name)
+        headers = {
+            name: value
+            for name, value in request.headers.items()
+            if name.startswith(PREFIX) or name in _FORWARDED_HEADERS
+        }
+        budget = self._budgets.setdefault(function.owner, ByteBudget(TENANT_BYTES))
+        length = request.headers.get("content-length", "")
+        async with budget.reserve(int(length[:12]) if length.isdecimal() else SMALL_BODY_BYTES):
+            body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
+            self._authenticator.admit(request, body, INVOKE_PERMISSION)
+            seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
+            response = await check_response(
+                function,
+                await self._http.request("POST", url, headers, body, seconds, function.owner),
+            )
+            if not response.is_success:
+                await self._rejected.store(request, body, response.status, url, response.body)
+        request.scope["relayed"] = True
+        relayed_headers = {**response.headers, **self._service.health.connection_headers}
+        status = status_with_cause(response.status or _NO_RESPONSE_STATUS, response.body)
+        return Response(response.body, status, relayed_headers)

@@ -1,0 +1,1 @@
+"""Requests and responses of all servers: bodies, errors, rate limits and the CloudEvents binding."""

@@ -1,0 +1,1 @@
+"""Runs a server: its connections, its outermost middleware, its probes and its shutdown."""
