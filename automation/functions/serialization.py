@@ -88,7 +88,7 @@ def _fields(item: Any) -> dict[str, Any]:
     """Return a dataclass's non-empty fields."""
     # In a spec, an empty string means that there is none, and None that it is not recorded.
     empty = (None, ()) if isinstance(item, Spec) else (None, "", ())
-    stored_names = _stored_names(type(item))
+    stored_names = _stored_names(cast(Any, type(item)))
     values = {stored_names.get(key, key): value for key, value in vars(item).items() if value not in empty}
     if values.get("configuration") == EMPTY_CONFIGURATION:
         del values["configuration"]

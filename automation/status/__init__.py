@@ -1,1 +1,1 @@
-"""Reads what is not in a function's record: its live status, its backlog, and its tenant's usage."""
+"""Reads what is not in a function's record: its live status and its backlog."""

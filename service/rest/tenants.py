@@ -9,7 +9,7 @@ from starlette.responses import Response
 from automation.events.field_readers import parse_time
 from automation.events.function_ids import NAME
 from automation.events.string_formats import Syntax
-from automation.status.tenant_usage import read_usage
+from automation.tenant_usage import read_usage
 from components import stages
 from components.settings.tenant_quotas import Quota
 from service.auth.tenant_scope import select_tenant

@@ -190,7 +190,8 @@ async def test_parser_time_counts_for_its_tenant_until_it_has_paused(monkeypatch
 
 def test_workers_exit_when_parent_is_killed():
     program = (
-        f"import os, automation.large_payloads as it; print(it.run_blocking({LONG}, os.getpid), flush=True)"
+        "import os, automation.concurrency.large_payloads as it; "
+        f"print(it.run_blocking({LONG}, os.getpid), flush=True)"
     )
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)

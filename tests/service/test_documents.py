@@ -11,7 +11,7 @@ import jsonschema
 import pytest
 import yaml
 
-from automation.builds import history as builds
+from automation.builds import queries as builds
 from automation.builds.entries import STATUSES
 from automation.events.types import TYPES
 from automation.function_stacks import function_list

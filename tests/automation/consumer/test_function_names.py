@@ -34,7 +34,7 @@ async def test_name_that_receives_an_event(function, settings, name):
 
     with TinyServer() as server:
         server.handler = respond
-        urls = {"foreign_events_url": server.url, "function_url": f"{server.url}/{{name}}"}
+        urls = {"custom_events_url": server.url, "function_url": f"{server.url}/{{name}}"}
         routes = replace(ROUTES, service_url=server.url, **urls)
         await process(message(headers=headers), routes, publisher)
 

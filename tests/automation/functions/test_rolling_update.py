@@ -37,7 +37,8 @@ def live(content, **settings):
     return [file(content, **settings), built(image_digest=digest), ready(), ready()]
 
 def promote_test(function):
-    return replace(promote(), trial=function.state.trial.id)
+    name = "replay_test" if hasattr(function.state, "replay_test") else "trial"
+    return replace(promote(), **{name: getattr(function.state, name).id})
 
 def apply(record, steps):
     state = serialization.loads(record) if record else factories.absent()
