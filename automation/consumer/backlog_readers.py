@@ -17,6 +17,8 @@ from components.manifests.trigger import MAX_PARALLELISM
 
 _MEMORY_POLL_SECONDS: Final = 0.02
 _LEADER_POLL_SECONDS: Final = 0.5
+_MAX_READS: Final = 64
+"""The leader's requests share the connections, and wait behind the reads that are in progress."""
 
 logger = logging.getLogger(__name__)
 
@@ -33,6 +35,7 @@ class BacklogReaders:
         self._is_leader = is_leader
         self._readers: dict[str, asyncio.Task[None]] = {}
         self._fetches: set[asyncio.Task[None]] = set()
+        self._reads = asyncio.Semaphore(_MAX_READS)
         self._is_stopped = False
 
     def wake(self) -> None:
@@ -86,8 +89,9 @@ class BacklogReaders:
     async def _fetch(self, subscriber: Subscriber, reserved_bytes: int) -> None:
         queue, fetched = self._replica.queues.backlog(subscriber.name), None
         try:
-            connection = await self._replica.connections.select()
-            fetched = await connection.get(queue)
+            async with self._reads:
+                connection = await self._replica.connections.select()
+                fetched = await connection.get(queue)
         except OSError as error:
             logger.warning("failed to read the backlog of %s; will retry: %s", subscriber.key, repr(error))
             await asyncio.sleep(self._replica.config.first_wait_seconds)

@@ -6,6 +6,7 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from automation.consumer.routes import CUSTOM_EVENTS
 from automation.events.model import FunctionId
 from kn_common.system import System
 
@@ -22,8 +23,11 @@ class Subscriber(NamedTuple):
 
     @property
     def tenant(self) -> str:
-        """The function's tenant, or "" for the platform."""
-        return self.function.owner if self.function else ""
+        """The tenant of a function or of custom events, or "" for the platform."""
+        if self.function:
+            return self.function.owner
+        route, _, tenant = self.name.partition("/")
+        return tenant if route == CUSTOM_EVENTS else ""
 
     @property
     def key(self) -> str:

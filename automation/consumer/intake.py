@@ -1,7 +1,8 @@
 """Decides whether a new event is delivered now, or moves to its subscriber's backlog.
 
 All tenants share the prefetch count, so no event waits here for room in a queue, or for a slow subscriber.
-During an alarm of RabbitMQ nothing can move, and an event waits for its slot where it is.
+It may wait briefly for a fast one, instead of overflowing. During an alarm of RabbitMQ nothing can move, and
+an event waits for its slot where it is.
 """
 
 import asyncio

@@ -9,6 +9,7 @@ from urllib.parse import quote, urljoin
 
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
+from components import stages
 from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source
 
@@ -91,7 +92,7 @@ class Routes:
             source, subject = attributes.get("source", ""), attributes.get("subject", "")
             targets += filter(None, [_function_destination(self, source, subject)])
         elif event_type and self.service_types:
-            targets.append(self._custom_events_of(tenant_of(attributes)))
+            targets.append(self._custom_events_of(stages.owner_of(tenant_of(attributes))))
         for webhook_type, url in self.webhooks:
             if webhook_type == event_type:
                 subscriber = f"{WEBHOOK}/{event_type}"
