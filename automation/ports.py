@@ -310,7 +310,7 @@ class BuildObserver(Protocol):
     def pod_events(self, pod: str) -> tuple[str, ...]:
         """Return a pod's Kubernetes events, oldest first, even if the pod was deleted.
 
-        See `pod_status.event_lines`.
+        See `pod_events.event_lines`.
         """
 
     def report(self, event: Message) -> None:

@@ -1,4 +1,8 @@
-"""Restores functions after their cluster, namespace or image was lost."""
+"""Restores functions after their cluster, namespace or image was lost.
+
+A running function is not changed. A restore can therefore be interrupted and repeated, and any replica can
+resume it.
+"""
 
 import enum
 import logging
@@ -207,12 +211,6 @@ def _build_seconds(build: Build | None, deployment: Deployment) -> float | None:
     if build and build.build_id == deployment.build_id and build.started_at and build.completed_at:
         return (build.completed_at - build.started_at).total_seconds()
     return None
-
-
-# Restores functions whose objects, images or builds are missing, one at a time and in any order.
-#
-# A running function is not changed. A restore can therefore be interrupted and repeated, and any replica can
-# resume it.
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,15 @@
-"""The archive entry of a build, its status, and its keys in the bucket."""
+"""The archive entry of a build, its status, and its keys in the bucket.
+
+  builds/entries/{build ID}/{job}.json                               the entry
+  builds/index/{time}/{tenant}/{function}/{build ID}/{job}/{status}  empty; lists builds, newest first
+  builds/tenants/{tenant without stage}/{time}/…                     empty; the same for one tenant
+  builds/correlated/{correlation ID hash}/{build ID}/{job}           empty; lookup by correlation ID
+  builds/logs/{build ID}/{job}.log                                   the log
+
+Build IDs may repeat, but Job names are unique. The time counts down, because buckets list keys in ascending
+order. The index gets a key with the status `started` when the build is recorded, and a second key when it
+finishes.
+"""
 
 import datetime
 import json
@@ -33,18 +44,6 @@ def status_of(status: BuildStatus) -> str:
         return FAILED
     return status.value if status.value in STATUSES else PENDING
 
-
-# The archive entry of a build, and its keys in the bucket.
-#
-#   builds/entries/{build ID}/{job}.json                               the entry
-#   builds/index/{time}/{tenant}/{function}/{build ID}/{job}/{status}  empty; lists builds, newest first
-#   builds/tenants/{tenant without stage}/{time}/…                     empty; the same for one tenant
-#   builds/correlated/{correlation ID hash}/{build ID}/{job}           empty; lookup by correlation ID
-#   builds/logs/{build ID}/{job}.log                                   the log
-#
-# Build IDs may repeat, but Job names are unique. The time counts down, because buckets list keys in ascending
-# order. The index gets a key with the status `started` when the build is recorded, and a second key when it
-# finishes.
 
 _BUILDS: Final = "builds/"
 INDEX: Final = TimeIndex(f"{_BUILDS}index/", f"{_BUILDS}tenants/", limit=20_000)

@@ -2,6 +2,11 @@
 
 These are the files of version managers and package managers. The selected version must satisfy all of them.
 Constraints that cannot be parsed are left to the tools, which read their own files during the build.
+
+The default is the function's current version, or else the environment's. If the project's files do not
+accept it, the nearest accepted version is used. However, a function that was already built with a
+conflicting version keeps it until the files change. Files that require an unsupported version get the
+oldest newer one, and the reply says so.
 """
 
 import posixpath
@@ -195,14 +200,6 @@ def _string_at(document: Any, *keys: str) -> str:
     for key in keys:
         document = document.get(key) if isinstance(document, dict) else None
     return document if isinstance(document, str) else ""
-
-
-# Selects a function's language version if the event does not name one.
-#
-# The default is the function's current version, or else the environment's. If the project's files do not
-# accept it, the nearest accepted version is used. However, a function that was already built with a
-# conflicting version keeps it until the files change. Files that require an unsupported version get the
-# oldest newer one, and the reply says so.
 
 
 class RuntimeChoice(NamedTuple):

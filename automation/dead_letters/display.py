@@ -1,4 +1,7 @@
-"""Formats dead letters for the CLI and the console."""
+"""Formats dead letters for the CLI and the console.
+
+The input is the JSON of the REST API. Dead letters from an earlier release have no `call`.
+"""
 
 import base64
 from collections.abc import Mapping
@@ -25,8 +28,6 @@ WORDS: Final[Mapping[str, str]] = {
     causes.UNKNOWN: "The cause is unknown",
 }
 """A description of each cause for users."""
-#
-# The input is the JSON of the REST API. Dead letters from an earlier release have no `call`.
 
 Json = Mapping[str, Any]
 

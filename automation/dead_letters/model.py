@@ -100,9 +100,6 @@ def _short_string(text: str) -> str | None:
     return text if 0 < len(text.encode()) <= _MAX_SHORT_BYTES else None
 
 
-# Adds Knative's extension attributes for a failed delivery to an event.
-
-
 def failure_attributes(status: int, destination: str, data: bytes) -> dict[str, str]:
     """Return the extension attributes for a failed delivery. Status 0 means no response."""
     return {

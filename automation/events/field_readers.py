@@ -3,6 +3,8 @@
 These readers have no side effects and use only the standard library. `automation.events.parser` composes
 them into events. A reader that records a problem returns a placeholder of the right type. The caller drops
 the event if there are problems.
+
+A `Rule` finds an event's function and builds the typed event. The table of rules is in `parser`.
 """
 
 import datetime
@@ -233,10 +235,6 @@ def reject_unknown_fields(fields: Fields, where: str, *names: str) -> None:
         allowed = ", ".join(spellings(allowed_name)[-1] for allowed_name in names)
         fields.add_problem(f"{where}.{name[:64]}", f"unknown field; allowed: {allowed}")
 
-
-# Rules for parsing event types: each finds the function and builds the typed event.
-#
-# The table of rules is in `parser`.
 
 MAX_PROBLEMS: Final = 100
 """Maximum number of problems that one error lists."""

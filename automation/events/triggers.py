@@ -2,6 +2,9 @@
 
 All conditions of an entry must hold. `type`, `source` and `subject` are each a string or a list of strings,
 where a final `*` matches any suffix. `filters` uses the dialects of Knative Triggers.
+
+`eventing` is the form that other platforms use, with Knative-style Triggers. Everything in it except
+filters is ignored.
 """
 
 import json
@@ -64,11 +67,6 @@ def _one_of(name: str, patterns: tuple[str, ...]) -> Filter:
 
     return match_any_alias(matches) if name == SOURCE else matches
 
-
-# Parses `spec.on`: the events that a function subscribes to.
-#
-# `eventing` is the form that other platforms use, with Knative-style Triggers. Everything in it except
-# filters is ignored.
 
 MAX_ENTRIES: Final = 20
 MAX_BYTES: Final = 16 * 1024

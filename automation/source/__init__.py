@@ -1,4 +1,4 @@
 """Turns a function's files into a build context: archives, languages, dependencies, Dockerfiles.
 
-Imports `model`. Does no I/O.
+It does no I/O.
 """

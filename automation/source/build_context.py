@@ -78,7 +78,7 @@ class BuildContext:
     """The handler that the wrapper calls, or `Dockerfile` if the folder has its own Dockerfile."""
     language: str
     base_layers_hash: str = ""
-    """See `image_layers.below_code`."""
+    """See `image_layers.base_layers_hash`."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -59,8 +59,9 @@ def test_starts_without_excluded_packages():
         sys.modules.update(dict.fromkeys({list(EXCLUDED_PACKAGES)}))
         import {STARTED}
         for more in ({{}}, {disabled}):
-            service.__main__.create_tracer(service.settings.read({REQUIRED_VARIABLES} | more).tracing)
-        assert not any(one.startswith(("service.tracing", "opentelemetry.exporter")) for one in sys.modules)
+            service.__main__.create_tracer(service.config.settings.read({REQUIRED_VARIABLES} | more).tracing)
+        tracing = ("service.observability.tracing", "opentelemetry.exporter")
+        assert not any(one.startswith(tracing) for one in sys.modules)
         del sys.modules["service.__main__"]
         runpy.run_module("service", run_name="__main__")
     """
