@@ -48,7 +48,7 @@ async def test_create_invoke_break_roll_back_and_delete(page):
     assert "Hello, Ada!" in await invoke(page)
 
     await page.get_by_role("link", name="Code", exact=True).click()
-    await page.get_by_label("parser.py").fill(BROKEN)
+    await page.get_by_label("handler.py").fill(BROKEN)
     await page.get_by_role("button", name="Preview changes").click()
     await page.get_by_text("+    return event['nme']").wait_for()
     await page.locator("form .go").click()

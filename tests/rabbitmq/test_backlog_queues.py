@@ -92,7 +92,7 @@ def overflowing(replica, subscriber, flood, limit):  # noqa: F811
     """Returns a consumer whose function `slow` hangs with 100 events, of which its backlog holds a few."""
 
     def start(**limits):
-        for name, length in {"backlogs and retries": 10, **limits}.items():
+        for name, length in {"backlogs": 10, **limits}.items():
             limit(name, length)
         subscriber.settings["slow"] = {"concurrency": 1, "durable": False}
         subscriber.hold(path("slow"))
@@ -117,7 +117,8 @@ def test_all_overflow_is_delivered_once(limits, overflowing, start_handler, subs
             seen[0] for at, seen in zip(subscriber.paths, subscriber.seen, strict=False) if at == receiver
         )
 
-    eventually(lambda: received(path("slow")) == sorted(consumer.accepted))
+    eventually(lambda: set(received(path("slow"))) == set(consumer.accepted))
+    assert received(path("slow")) == sorted(consumer.accepted), "no event is repeated"
     eventually(
         lambda: received("/") == sorted(consumer.accepted)
     )  # The control plane's copy is not repeated.

@@ -13,7 +13,8 @@ from tests.waiting import eventually
 
 
 @pytest.mark.parametrize("ca_secret", ["", "rabbitmq-ca"], ids=["without TLS", "with TLS"])
-def test_all_queried_metrics_exist(rabbit, vhost, tmp_path, ca_secret):
+def test_all_queried_metrics_exist(rabbit, vhost, tmp_path, ca_secret, replica):
+    replica()  # An alert selects one of the consumer's queues.
     queries = [query for _, source, query in dashboard_queries() if source != LOKI]
     all_selectors = {
         selector

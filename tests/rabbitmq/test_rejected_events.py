@@ -1,6 +1,6 @@
 """Tests that rejected events become dead letters, although a dispatcher drops a 400."""
 
-from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -23,7 +23,7 @@ def deliver():
 
     async def post(sink):
         app = create_app(
-            SimpleNamespace(process_exits=None), settings_of_app(refused_events_url=str(sink.client.base_url))
+            Mock(process_exits=None), settings_of_app(refused_events_url=str(sink.client.base_url))
         )
         return await Client(app).post("/", headers=EVENT, content=b'{"third_party_id": "acme"}')
 

@@ -67,6 +67,7 @@ def test_queues_are_replicated_and_have_their_limits(rabbit, vhost):
             "dead-letter-exchange": "knative-lambda-dlx",
             "dead-letter-routing-key": "dlq",
             "dead-letter-strategy": "at-least-once",
+            "max-length": 7_812_500,
             "max-length-bytes": 2_000_000_000,
             "overflow": "reject-publish",
             "delivery-limit": 20,
