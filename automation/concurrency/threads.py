@@ -57,6 +57,11 @@ class FairSemaphore(Generic[_Key]):
         with self._lock:
             return self._in_use[tenant]
 
+    def room(self, tenant: str) -> int:
+        """Return the most slots that a tenant could take at once, apart from the operator's reserve."""
+        with self._lock:
+            return self._room(tenant)
+
     def has_room(self, tenant: str, count: int = 1) -> bool:
         """Return whether `acquire` would succeed."""
         with self._lock:
@@ -115,8 +120,11 @@ class FairSemaphore(Generic[_Key]):
         finally:
             self.release(tenant)
 
+    def _room(self, tenant: str) -> int:
+        return self._slots - self._total - self._in_use[tenant]
+
     def _has_room(self, tenant: str, count: int) -> bool:
-        if self._in_use[tenant] + count <= self._slots - self._total:
+        if count <= self._room(tenant):
             return True
         return is_operator(tenant) and self._operator_total + count <= self._reserved
 

@@ -49,6 +49,6 @@ class Ingress:
         backlogs, destinations = self._replica.backlogs, self._replica.config.routes.destinations(attributes)
         if backlogs.is_full(origin_of(attributes)):
             raise Saturated(f"the backlog of each subscriber of {attributes['type']} is full; retry later")
-        for main in sorted(destinations, key=lambda destination: destination.route != FUNCTION)[:1]:
-            if backlogs.is_full(key := Subscriber(main.subscriber, main.function).key):
-                raise Saturated(f"the backlog of {key} is full; retry later")
+        main = min(destinations, key=lambda destination: destination.route != FUNCTION, default=None)
+        if main and backlogs.is_full(key := Subscriber(main.subscriber, main.function).key):
+            raise Saturated(f"the backlog of {key} is full; retry later")

@@ -8,13 +8,13 @@ queue, as a message that it does not acknowledge. If it fails, RabbitMQ gives th
 import asyncio
 import contextlib
 import logging
-from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Final
 
 from pamqp import commands
 
+from automation.concurrency.threads import FairSemaphore
 from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked, QueueFull
 from automation.consumer.backlog_ledger import Ledger
@@ -69,8 +69,8 @@ class Leader:
         self._directory_tags: list[int] = []
         self._directory_lock = asyncio.Lock()
         self._renew_at = self._check_idle_at = 0.0
-        self._bytes_by_tenant = Counter[str]()
         self._min_queue_bytes = replica.config.backlog_bytes // _QUEUES_PER_FULL_BACKLOG
+        self._stored_bytes = self._count_bytes(())
         self._is_resigned = False
         self.tasks = [asyncio.create_task(self._maintain()), asyncio.create_task(self._watch_deletions())]
 
@@ -177,16 +177,20 @@ class Leader:
         ledger.observe(state.message_count, limit, self._replica.system.time())
 
     def _room_bytes(self, subscriber: Subscriber) -> int:
-        """Return how much a tenant may add. Like `FairSemaphore`, it holds no more than stays free."""
+        """Return how much a tenant may add. Each byte counts twice: it is held, and no longer free."""
+        return self._stored_bytes.room(subscriber.tenant) // 2
+
+    def _count_bytes(self, backlogs: Iterable[Backlog]) -> FairSemaphore[None]:
         config = self._replica.config
-        free_bytes = config.backlog_queues * config.backlog_bytes - self._bytes_by_tenant.total()
-        return (free_bytes - self._bytes_by_tenant[subscriber.tenant]) // 2
+        stored = FairSemaphore[None](config.backlog_queues * config.backlog_bytes // 2)
+        for backlog in backlogs:
+            size_bytes = max(backlog.size_bytes, self._min_queue_bytes)
+            stored.acquire(backlog.subscriber.tenant, size_bytes, force=True)
+        return stored
 
     def _apply_changes(self) -> None:
         backlogs = [ledger.backlog for ledger in self._ledgers.values()]
-        self._bytes_by_tenant.clear()
-        for backlog in backlogs:
-            self._bytes_by_tenant[backlog.subscriber.tenant] += max(backlog.size_bytes, self._min_queue_bytes)
+        self._stored_bytes = self._count_bytes(backlogs)
         oldest = self._replica.system.time() - PAUSE_SECONDS
         self._refused = {subscriber: at for subscriber, at in self._refused.items() if at > oldest}
         refused = [Backlog(subscriber=each, is_full=True, is_overflowing=True) for each in self._refused]

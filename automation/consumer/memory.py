@@ -3,6 +3,7 @@
 from collections import Counter
 from typing import Final
 
+from automation.concurrency.threads import FairSemaphore
 from automation.consumer.backlogs import Subscriber
 
 SMALL_EVENT_BYTES: Final = 64 * 1024
@@ -14,7 +15,7 @@ _MIN_BYTES: Final = 16 * 1024
 
 
 class Memory:
-    """Divides memory like `FairSemaphore`, among tenants and among each tenant's functions.
+    """Divides memory among tenants, and among each tenant's functions.
 
     A delivery starts only while its subscriber and its tenant together hold less than is free. One function
     therefore gets a third of the memory, and one tenant half. Use it from one event loop only.
@@ -25,30 +26,28 @@ class Memory:
 
     def has_room(self, subscriber: Subscriber, size_bytes: int) -> bool:
         """Return whether a delivery of this size may start."""
-        pool = self._select_pool(size_bytes)
-        held = pool.by_tenant[subscriber.tenant] + pool.by_subscriber[subscriber.name]
-        return held + max(size_bytes, _MIN_BYTES) <= pool.free_bytes
+        pool, counted_bytes = self._select_pool(size_bytes)
+        return pool.by_subscriber[subscriber.name] + counted_bytes <= pool.by_tenant.room(subscriber.tenant)
 
     def acquire(self, subscriber: Subscriber, size_bytes: int) -> None:
         """Count an event that is in memory."""
-        self._select_pool(size_bytes).add(subscriber, max(size_bytes, _MIN_BYTES))
+        pool, counted_bytes = self._select_pool(size_bytes)
+        pool.by_tenant.acquire(subscriber.tenant, counted_bytes, force=True)
+        pool.by_subscriber[subscriber.name] += counted_bytes
 
     def release(self, subscriber: Subscriber, size_bytes: int) -> None:
         """Undo `acquire`."""
-        self._select_pool(size_bytes).add(subscriber, -max(size_bytes, _MIN_BYTES))
+        pool, counted_bytes = self._select_pool(size_bytes)
+        pool.by_tenant.release(subscriber.tenant, counted_bytes)
+        pool.by_subscriber[subscriber.name] -= counted_bytes
+        if not pool.by_subscriber[subscriber.name]:
+            del pool.by_subscriber[subscriber.name]
 
-    def _select_pool(self, size_bytes: int) -> "_Pool":
-        return self._small if size_bytes <= SMALL_EVENT_BYTES else self._large
+    def _select_pool(self, size_bytes: int) -> tuple["_Pool", int]:
+        return self._small if size_bytes <= SMALL_EVENT_BYTES else self._large, max(size_bytes, _MIN_BYTES)
 
 
 class _Pool:
     def __init__(self, size_bytes: int) -> None:
-        self.free_bytes = size_bytes
-        self.by_tenant, self.by_subscriber = Counter[str](), Counter[str]()
-
-    def add(self, subscriber: Subscriber, size_bytes: int) -> None:
-        self.free_bytes -= size_bytes
-        for counts, key in ((self.by_tenant, subscriber.tenant), (self.by_subscriber, subscriber.name)):
-            counts[key] += size_bytes
-            if not counts[key]:
-                del counts[key]
+        self.by_tenant = FairSemaphore[None](size_bytes // 2)
+        self.by_subscriber = Counter[str]()

@@ -6,7 +6,6 @@ room of senders. If the events queue is full, the internal queue takes the event
 """
 
 import asyncio
-import itertools
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -42,12 +41,13 @@ class Outbox:
 
     async def persist(self, operation: Callable[[], Awaitable[_T]]) -> _T:
         """Repeat an operation until RabbitMQ accepts publications again."""
-        for failures in itertools.count(1):
+        failures = 0
+        while True:
             try:
                 return await operation()
             except OSError as error:
+                failures += 1
                 await self.pause(error, failures)
-        raise AssertionError
 
     async def pause(self, error: OSError, failures: int) -> None:
         """Wait before the next attempt to publish."""
@@ -119,11 +119,11 @@ class Outbox:
         queue = queues.internal if self._replica.config.is_draining else queues.events
         await self.publish(replace(copy, routing_key=queue, headers=headers), "")
 
-    async def parse(self, size_bytes: int, function: Callable[..., _T], *args: Any, **kwargs: Any) -> _T:
+    async def parse(self, size_bytes: int, function: Callable[..., _T], *args: Any) -> _T:
         """Run a function on input that may be large. Raises DependencyUnavailable after a few attempts."""
         for _ in range(_MAX_PARSER_ATTEMPTS - 1):
             try:
-                return await large_payloads.run(size_bytes, function, *args, **kwargs)
+                return await large_payloads.run(size_bytes, function, *args)
             except DependencyUnavailable as error:
                 logger.warning("failed to read an event; will retry: %s", error.message)
-        return await large_payloads.run(size_bytes, function, *args, **kwargs)
+        return await large_payloads.run(size_bytes, function, *args)

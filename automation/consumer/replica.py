@@ -1,12 +1,16 @@
 """What all parts of one consumer process share."""
 
+from typing import Final
+
 from automation.consumer.backlogs import Backlogs
 from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
-from automation.consumer.publisher import Publisher
 from automation.consumer.queues import Queues
 from automation.dead_letters.rabbitmq_connections import Server
 from kn_common.system import REAL, System
+
+_BACKLOG_CONNECTIONS: Final = 16
+"""RabbitMQ processes a connection's requests one at a time, and each read waits for its disk."""
 
 
 class Replica:
@@ -20,8 +24,10 @@ class Replica:
         self.metrics = metrics
         self.system = system
         self.queues = Queues(config.queue, config.backlog_queues)
-        self.publisher = Publisher(server)
-        self.connections = ConnectionPool(server)
+        self.publisher = ConnectionPool(server, 1)
+        """RabbitMQ throttles a connection that publishes too fast, which must not delay acknowledgements."""
+        self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
+        """For reading and managing backlog queues."""
         self.backlogs = Backlogs(system)
 
     async def close(self) -> None:

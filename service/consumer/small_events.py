@@ -20,12 +20,11 @@ from components.event_paths import ACCEPTED_HEADER
 from service.events.sent_events import parse_sent_event
 from service.http.errors import error_response
 from service.http.request_context import TRACE_HEADER, create_request_context
+from service.http.throttle import REJECTION_PAUSE_SECONDS
 from service.servers.middleware import SECURITY_HEADERS, RequestMetrics
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""
-_REJECTION_PAUSE_SECONDS: Final = 0.25
-"""A sender that retries at once would otherwise take the CPU time that empties its backlog."""
 _NO_BODY: Final = ((b"content-length", b"0"),)
 
 logger = logging.getLogger(__name__)
@@ -82,7 +81,7 @@ class SmallEventMiddleware:
             await self._ingress.publish(event, is_accepted=ACCEPTED_HEADER in headers)
         except Saturated as error:
             self._rejections.inc()
-            await asyncio.sleep(_REJECTION_PAUSE_SECONDS)
+            await asyncio.sleep(REJECTION_PAUSE_SECONDS)
             response = error_response(error, context)
             status, fields, content = response.status_code, response.raw_headers, bytes(response.body)
         except PlatformError:

@@ -27,6 +27,7 @@ TOLERATED_REJECTIONS: Final = Rate(10, 50)
 THROTTLE_SECONDS: Final = 20.0
 """How long a tenant stays throttled after its last rejection. It must outlast that rejection's pause."""
 REJECTION_PAUSE_SECONDS: Final = 0.25
+"""A sender that retries a 429 at once would otherwise take the CPU time that makes room for it."""
 MAX_PAUSE_SECONDS: Final = 10.0
 BUSY_CPU_SHARE: Final = 0.5
 """The share of one core above which this process has no spare time."""
