@@ -11,7 +11,7 @@ import re
 import time
 import uuid
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Iterator, Mapping
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any, Final
@@ -99,11 +99,9 @@ async def measure_overload(
     """Measure a function's peak rate, and then its rate while events arrive FACTOR times as fast."""
     url = target.urls[0]
     await _Run(sender, url, function, data).send(1, senders)
-    peak = await _Run(sender, url, function, data).send(seconds / 3, senders)
+    peak, peak_cores = await _count_cores(target, _Run(sender, url, function, data).send(seconds, senders))
     overload = _Run(sender, url, function, data)
-    before = target.cpu_seconds() | {"senders": time.process_time()}
-    completed = await overload.send(seconds, _CONNECTIONS, FACTOR * peak)
-    after = target.cpu_seconds() | {"senders": time.process_time()}
+    completed, cores = await _count_cores(target, overload.send(seconds, _CONNECTIONS, FACTOR * peak))
     return {
         "to_peak": round(completed / peak, 2),
         "lost_events": await overload.count_lost(),
@@ -113,5 +111,14 @@ async def measure_overload(
             "completed": round(completed),
         },
         "responses": dict(sorted(overload.statuses.items())),
-        "cores": {role: round((after[role] - before[role]) / seconds, 2) for role in after},
+        "peak_cores": peak_cores,
+        "cores": cores,
     }
+
+
+async def _count_cores(target: Target, sending: Awaitable[float]) -> tuple[float, dict[str, float]]:
+    """Return the result of sending, and the cores that each role used meanwhile."""
+    before, started = target.cpu_seconds() | {"senders": time.process_time()}, time.perf_counter()
+    rate = await sending
+    after, seconds = target.cpu_seconds() | {"senders": time.process_time()}, time.perf_counter() - started
+    return rate, {role: round((after[role] - before[role]) / seconds, 2) for role in after}
