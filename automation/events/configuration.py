@@ -6,9 +6,12 @@ default applies.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, fields, replace
+from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any, Final
 
+from automation.events.scalar_field import find_scalars, scalar
+from automation.events.string_formats import VARIABLE_NAME
+from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
 from components.manifests.invocation_history import HistorySettings
 
 HANDLER_EVENT: Final = "HANDLER_EVENT"
@@ -22,6 +25,8 @@ PAYLOAD_FORMAT: Final = "HANDLER_PAYLOAD_FORMAT"
 
 INPUT_FORMATS: Final = {HANDLER_EVENT: ("data", "mixed"), PAYLOAD_FORMAT: ("1.0", "2.0")}
 """The values of the variables that a function's code relies on. The last applies if a variable is unset."""
+
+_MAX_RUN_SECONDS: Final = 366 * 24 * 3600
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,12 +58,27 @@ class Schedule:
 class FailureLimit:
     """The failure rate at which a ready revision is rolled back."""
 
-    percent: int
-    """Percentage of failed invocations, 1 to 100, above which it is rolled back. 100 means never."""
-    min_calls: int = 20
-    """Number of invocations below which the limit does not apply."""
-    watch_seconds: int = 600
-    """Seconds for which invocations are watched after the revision has all traffic. 0 disables this."""
+    percent: int = scalar(
+        "rollout.failures.percent",
+        (1, 100),
+        "The revision is rolled back if more than this percentage of its invocations fail. 100 turns off the "
+        "check.",
+        default=MISSING,
+    )
+    min_calls: int = scalar(
+        "rollout.failures.minCalls",
+        (1, 100_000),
+        "The minimum number of invocations before the error rate is evaluated.",
+        default=20,
+        is_default_in_schema=True,
+    )
+    watch_seconds: int = scalar(
+        "rollout.failures.watchSeconds",
+        (0, 3600),
+        "How long the error rate is still checked after the revision has all traffic, in seconds.",
+        default=600,
+        is_default_in_schema=True,
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,10 +90,18 @@ class RolloutPolicy:
 
     If there are none, the revision gets all traffic once it is ready.
     """
-    pause_seconds: int = 0
-    """Seconds between two steps. If it is 0, each step requires a promote event."""
-    ready_within_seconds: int = 600
-    """Seconds in which the revision must become ready: Knative's progress deadline."""
+    pause_seconds: int = scalar(
+        "rollout.pauseSeconds",
+        (0, 86_400),
+        "The time between canary steps, in seconds. With 0, each step waits for a manual promotion.",
+        default=0,
+    )
+    ready_within_seconds: int = scalar(
+        "rollout.readyWithinSeconds",
+        (10, 3600),
+        "How long a new revision can take to become ready before it is rolled back, in seconds.",
+        default=600,
+    )
     failures: FailureLimit | None = None
     """Limit for failed invocations. None means no limit."""
 
@@ -86,40 +114,106 @@ AT_ONCE: Final = RolloutPolicy()
 class Durable:
     """Limits of the runs of a durable function, see `automation.durable`."""
 
-    timeout_seconds: int = 366 * 24 * 3600
-    """Maximum duration of a run, including its waits."""
-    retention_days: int = 14
-    """Number of days for which a finished run is retained."""
+    timeout_seconds: int = scalar(
+        "durable.timeoutSeconds",
+        (1, _MAX_RUN_SECONDS),
+        "The maximum duration of a run including its waits, in seconds.",
+        aliases=("timeout_seconds",),
+        default=_MAX_RUN_SECONDS,
+    )
+    retention_days: int = scalar(
+        "durable.retentionDays",
+        (1, 90),
+        "How many days a run is stored after it ends.",
+        aliases=("retention_days",),
+        default=14,
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Public:
     """Authentication for requests from the internet: a token or a signature. With neither, it is open."""
 
-    token_from: str = ""
-    """Name of the environment variable with the bearer tokens."""
-    signature_from: str = ""
-    """Name of the environment variable with the signing keys."""
+    token_from: str = scalar(
+        "http.tokenFrom",
+        VARIABLE_NAME,
+        "Requires a bearer token from callers on the internet. The value names the environment variable that "
+        "contains the valid tokens.",
+        default="",
+    )
+    signature_from: str = scalar(
+        "http.signatureFrom",
+        VARIABLE_NAME,
+        "Requires a Standard Webhooks signature from callers on the internet. The value names the "
+        "environment variable that contains the keys.",
+        default="",
+    )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Configuration:
-    """Configuration of one function. CPU and memory are Kubernetes quantities."""
+    """Configuration of one function. CPU and memory are Kubernetes quantities.
 
-    min_scale: int | None = None
-    max_scale: int | None = None
-    target_concurrency: int | None = None
-    container_concurrency: int | None = None
+    Each `scalar` is passed to the attribute of FunctionArgs that has the same name.
+    """
+
+    min_scale: int | None = scalar(
+        "scaling.minReplicas",
+        (0, 100),
+        "The minimum number of instances. With 0, an idle function scales to zero. It cannot exceed "
+        "`maxReplicas`.",
+        aliases=("minScale",),
+        label="minimum replicas",
+    )
+    max_scale: int | None = scalar(
+        "scaling.maxReplicas",
+        (1, 1000),
+        "The maximum number of instances.",
+        aliases=("maxScale",),
+        label="maximum replicas",
+    )
+    target_concurrency: int | None = scalar(
+        "scaling.targetConcurrency",
+        (1, 10_000),
+        "The number of concurrent invocations per instance that the autoscaler aims for.",
+        aliases=("target",),
+        label="target concurrency",
+    )
+    container_concurrency: int | None = scalar(
+        "scaling.containerConcurrency",
+        (0, 1000),
+        "The maximum number of concurrent invocations per instance. 0 means no limit. The runtime wrapper "
+        "runs at most `MAX_CONCURRENCY` (100) at once and queues the rest, so set that variable too if you "
+        "need more.",
+        label="concurrency limit",
+    )
     default_concurrency: int | None = None
     """The default for `container_concurrency`. A new function's code sets it, and events cannot."""
-    scale_down_delay_seconds: int | None = None
-    target_burst_capacity: int | None = None
+    scale_down_delay_seconds: int | None = scalar(
+        "scaling.scaleDownDelaySeconds",
+        (0, 3600),
+        "How long an instance keeps running after its last invocation, in seconds.",
+        label="scale-down delay in seconds",
+    )
+    target_burst_capacity: int | None = scalar(
+        "scaling.targetBurstCapacity",
+        (0, 10_000),
+        "Requests pass through Knative's activator unless the instances have room for this many more. With "
+        "0, a running function gets its requests directly. That saves CPU time, but a burst of requests can "
+        "fail.",
+        label="target burst capacity",
+    )
     cpu_request: str = ""
     memory_request: str = ""
     cpu_limit: str = ""
     memory_limit: str = ""
-    timeout_seconds: int | None = None
-    """Maximum duration of one invocation."""
+    timeout_seconds: int | None = scalar(
+        "timeoutSeconds",
+        (1, MAX_TIMEOUT_SECONDS),
+        "The maximum duration of an invocation, in seconds.",
+        label="timeout in seconds",
+        environment_default=lambda settings: settings.function_timeout_seconds,
+    )
     env: tuple[tuple[str, str], ...] = ()
     """Names and values of environment variables, sorted by name."""
     secrets: tuple[SecretVariable, ...] = ()
@@ -155,6 +249,13 @@ class Configuration:
     def concurrency_limit(self) -> int | None:
         """Maximum number of concurrent invocations per instance. None means the platform's default."""
         return self.default_concurrency if self.container_concurrency is None else self.container_concurrency
+
+    @property
+    def scalars(self) -> dict[str, Any]:
+        """The values of the scalar fields that are set, by attribute name."""
+        values = {name: getattr(self, name) for name in SCALARS}
+        values["container_concurrency"] = self.concurrency_limit
+        return {name: value for name, value in values.items() if value is not None}
 
     @property
     def variables(self) -> frozenset[str]:
@@ -216,15 +317,8 @@ MIXED_EVENT_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "mixed"),)
 PAYLOAD_FORMAT_1: Final = (PAYLOAD_FORMAT, "1.0")
 """The initial variable of code that was written for API Gateway's REST APIs."""
 
-SCALE_FIELDS: Final = (
-    "min_scale",
-    "max_scale",
-    "target_concurrency",
-    "container_concurrency",
-    "scale_down_delay_seconds",
-    "target_burst_capacity",
-)
-"""Names of the autoscaling fields."""
+SCALARS: Final = find_scalars(Configuration)
+"""The declarations of the scalar fields, by attribute name."""
 
 ALL_FIELDS: Final = frozenset(field.name for field in fields(Configuration)) - {"default_concurrency"}
 """Names of all fields that events can set."""

@@ -2,9 +2,10 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import fields
 from typing import Final
 
-from automation.events.configuration import Configuration, Schedule
+from automation.events.configuration import SCALARS, Configuration, Schedule
 from automation.events.configuration_summary import (
     describe_authentication,
     describe_history_settings,
@@ -12,23 +13,26 @@ from automation.events.configuration_summary import (
     describe_subscription,
 )
 from automation.events.job_limits import JobLimits
+from automation.events.scalar_field import ScalarField
 from components.manifests.function import FunctionArgs
 from components.manifests.invocation_history import HistorySettings
 
 _MAX_VALUE_CHARACTERS: Final = 60
 
+
+def _describe_default(name: str, field: ScalarField) -> object:
+    if field.environment_default:
+        return "the platform default"
+    default = getattr(FunctionArgs, name)
+    return "Knative's default" if default is None else default
+
+
 _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
-    "min_scale": ("minimum replicas", FunctionArgs.min_scale),
-    "max_scale": ("maximum replicas", FunctionArgs.max_scale),
-    "target_concurrency": ("target concurrency", FunctionArgs.target_concurrency),
-    "concurrency_limit": ("concurrency limit", FunctionArgs.container_concurrency),
-    "scale_down_delay_seconds": ("scale-down delay in seconds", FunctionArgs.scale_down_delay_seconds),
-    "target_burst_capacity": ("target burst capacity", "Knative's default"),
+    **{name: (field.label, _describe_default(name, field)) for name, field in SCALARS.items()},
     "cpu_request": ("CPU request", FunctionArgs.requests[0]),
     "memory_request": ("memory request", FunctionArgs.requests[1]),
     "cpu_limit": ("CPU limit", FunctionArgs.limits[0]),
     "memory_limit": ("memory limit", FunctionArgs.limits[1]),
-    "timeout_seconds": ("timeout in seconds", "the platform default"),
 }
 """Each field's label for users, and its default value."""
 
@@ -56,8 +60,9 @@ def _variable_descriptions(configuration: Configuration, own_secret: str) -> dic
 
 def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
     """Describe the changes to scaling, resources, timeout and rollout settings."""
-    for name, (label, default) in _LABELS_AND_DEFAULTS.items():
-        before, after = (getattr(configuration, name) for configuration in (old, new))
+    for name in (field.name for field in fields(Configuration) if field.name in _LABELS_AND_DEFAULTS):
+        label, default = _LABELS_AND_DEFAULTS[name]
+        before, after = ((vars(side) | side.scalars)[name] for side in (old, new))
         before, after = (default if value in (None, "") else value for value in (before, after))
         if before != after:
             yield f"{label} changes from {before} to {after}"

@@ -8,12 +8,13 @@ from collections.abc import Mapping
 from typing import Final
 
 from automation.events import function_ids, string_formats
-from automation.events.configuration import ALL_FIELDS, SCALE_FIELDS
+from automation.events.configuration import ALL_FIELDS, SCALARS
 from automation.events.field_readers import Fields, ParseContext, as_integer, section
 from automation.events.function_spec import aliases
 from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
 from automation.events.function_spec.rollout import traffic_steps
+from automation.events.function_spec.scalars import list_names
 from automation.events.function_spec.settings import parse_configuration
 from automation.events.function_spec.source import SOURCE_TYPES, parse_handler, parse_runtime, parse_source
 from automation.events.model import (
@@ -29,13 +30,14 @@ from automation.events.model import (
 from automation.events.string_formats import matching
 from components import stages
 
-_SECTIONS: Final = (
+_SECTIONS: Final = list_names(
+    "",
     *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
     *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),
 )
 _FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
     **{name: (name,) for name in _SECTIONS if name in ALL_FIELDS},
-    "scaling": SCALE_FIELDS,
+    "scaling": tuple(name for name, field in SCALARS.items() if field.section == "scaling"),
     "resources": ("cpu_request", "memory_request", "cpu_limit", "memory_limit"),
     "env": ("env", "secrets"),
     "http": ("http", "public"),

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.events.quantities import parse_cpu, parse_memory
+from automation.events.scalar_field import scalar
 
 GPU: Final = "nvidia.com/gpu"
-MAX_JOB_SECONDS: Final = 7 * 24 * 3600
-MAX_JOB_ATTEMPTS: Final = 10
+MAX_DEVICES: Final = 1000
 MAX_PAYLOAD_BYTES: Final = 64 * 1024
 """Maximum data size of an event that starts a Job, because the Job object contains it."""
 
@@ -16,7 +16,13 @@ MAX_PAYLOAD_BYTES: Final = 64 * 1024
 class JobLimits:
     """The resource limits and placement of one run."""
 
-    timeout_seconds: int = 3600
+    timeout_seconds: int = scalar(
+        "jobs.timeoutSeconds",
+        (1, 7 * 24 * 3600),
+        "The maximum duration of a run, in seconds. The stack key `functionJobSeconds` limits it.",
+        aliases=("timeout_seconds",),
+        default=3600,
+    )
     cpu: str = "1"
     memory: str = "1Gi"
     """Kubernetes quantities for both request and limit, so that a long run is isolated from other pods."""
@@ -24,8 +30,13 @@ class JobLimits:
     """Extended resources and their counts, sorted by name."""
     node_selector: tuple[tuple[str, str], ...] = ()
     """Labels of the nodes that it may run on, sorted."""
-    tries: int = 3
-    """Maximum number of attempts after a lost pod or a retryable error. 1 means no retry."""
+    tries: int = scalar(
+        "jobs.tries",
+        (1, 10),
+        "The maximum number of attempts. A run is retried if its pod is lost or it fails with a retryable "
+        "error.",
+        default=3,
+    )
     schedules: tuple[str, ...] = ()
     """Names of the function's schedules that run it as a Job."""
 

@@ -43,12 +43,14 @@ class Syntax:
 
     allowed: str
     accepts: Callable[[str], bool]
+    pattern: str = ""
+    """The regular expression that `accepts` matches, if there is one."""
 
 
 def matching(pattern: str, allowed: str) -> Syntax:
     """Return the syntax of strings that fully match a pattern."""
     compiled = re.compile(pattern)
-    return Syntax(allowed, lambda text: compiled.fullmatch(text) is not None)
+    return Syntax(allowed, lambda text: compiled.fullmatch(text) is not None, pattern)
 
 
 def one_of(*allowed: str) -> Syntax:
@@ -59,6 +61,9 @@ def one_of(*allowed: str) -> Syntax:
 BUILD_ID: Final = matching(
     r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?",
     "1 to 63 letters, digits and '-', starting and ending with a letter or digit",
+)
+VARIABLE_NAME: Final = matching(
+    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
 )
 BUCKET: Final = Syntax(
     "3 to 63 lower-case letters, digits, '.' and '-', starting and ending with a letter or digit, "

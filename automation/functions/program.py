@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from automation.events import cron
-from automation.events.configuration import SCALE_FIELDS, Configuration
+from automation.events.configuration import SCALARS, Configuration
 from automation.events.model import Reply
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions import public_access, reused_images, serialization, tenant_images
@@ -221,7 +221,7 @@ def _build_isolation(tenant: str, settings: AutomationSettings) -> BuildIsolatio
 def function_args(state: FunctionState, deployment: Deployment, settings: AutomationSettings) -> FunctionArgs:
     """Return the arguments of the function's component."""
     configuration, rollout = deployment.configuration, state.rollout
-    timeout = configuration.timeout_seconds or settings.function_timeout_seconds
+    scalars = _scalar_args(configuration, settings)
     handler = "" if deployment.handler == DOCKERFILE.manifest else deployment.handler
     if handler and (configuration.http or configuration.public):
         handler = WEB + handler.removeprefix(WEB)
@@ -241,7 +241,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     }
     variables = {
         **handler_variable,
-        "TIMEOUT_SECONDS": str(timeout),
+        "TIMEOUT_SECONDS": str(scalars["timeout_seconds"]),
         **durable_variables,
         **history_settings_of(deployment, settings).variables(secrets),
         **({invocation_records.VARIABLE: records_url} if records else {}),
@@ -272,7 +272,6 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         schedule_url=settings.delivery.broker_uri,
         delivery_url=settings.delivery_url_of(state.function),
         handler=handler,
-        timeout_seconds=timeout,
         log_level=settings.function_log_level,
         telemetry=tuple(telemetry_variables.items()),
         pull_secret=settings.pull_secret,
@@ -304,7 +303,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         percent=percent,
         kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
         stable_revision=stable_revision,
-        **_scale_args(configuration),
+        **scalars,
         **resource_args(configuration),
     )
 
@@ -417,11 +416,14 @@ def _public_address(
     )
 
 
-def _scale_args(configuration: Configuration) -> dict[str, Any]:
-    """Return the configured scaling options. The component has defaults for the others."""
-    options = {name: getattr(configuration, name) for name in SCALE_FIELDS}
-    options["container_concurrency"] = configuration.concurrency_limit
-    return {name: value for name, value in options.items() if value is not None}
+def _scalar_args(configuration: Configuration, settings: AutomationSettings) -> dict[str, Any]:
+    """Return the scalar fields that the function or the environment sets. The component has the others."""
+    defaults = {
+        name: field.environment_default(settings)
+        for name, field in SCALARS.items()
+        if field.environment_default
+    }
+    return defaults | configuration.scalars
 
 
 def resource_args(configuration: Configuration) -> dict[str, Any]:

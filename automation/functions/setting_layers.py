@@ -10,12 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation.events.configuration import (
-    EMPTY_CONFIGURATION,
-    ENV_PREFIX,
-    INPUT_FORMATS,
-    Layers,
-)
+from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, INPUT_FORMATS, SCALARS, Layers
 from automation.events.field_readers import spellings
 from automation.events.model import FunctionDeploy
 from automation.functions.spec import Spec
@@ -29,12 +24,7 @@ RUNTIME: Final = "runtime"
 _NEVER_REMOVED: Final = frozenset(ENV_PREFIX + name for name in INPUT_FORMATS)
 """These settings are never removed, because the function's code relies on them."""
 _PATHS: Final[Mapping[str, str]] = {
-    "min_scale": "scaling.minReplicas",
-    "max_scale": "scaling.maxReplicas",
-    "target_concurrency": "scaling.targetConcurrency",
-    "container_concurrency": "scaling.containerConcurrency",
-    "scale_down_delay_seconds": "scaling.scaleDownDelaySeconds",
-    "target_burst_capacity": "scaling.targetBurstCapacity",
+    **{name: field.path for name, field in SCALARS.items()},
     "cpu_request": "resources.requests.cpu",
     "memory_request": "resources.requests.memory",
     "cpu_limit": "resources.limits.cpu",

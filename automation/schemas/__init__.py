@@ -3,6 +3,9 @@
 `{type}/{version}.json` is for clients. `definitions.json` has the shared definitions. `document` returns a
 schema with all referenced definitions inlined, because some tools do not follow references.
 
+An object with the keyword `x-scalars` gets the scalar fields that `automation.events.function_spec.scalars`
+declares for that section of function.yaml. It lists such a field only to fix its position or to add keywords.
+
 The parser does not use the schemas, because its error messages include a remedy and a validator's only name a
 pattern. It accepts more: other spellings of names, and `null` for absent fields. It also rejects errors that
 a schema cannot express: a digest that differs from the image's, a key with too many bytes, a request above
@@ -14,6 +17,7 @@ import json
 from pathlib import Path
 from typing import Any, Final
 
+from automation.events.function_spec.scalars import describe_scalars
 from automation.events.types import TYPES
 
 FOLDER: Final = Path(__file__).parent
@@ -50,19 +54,27 @@ def document(event_type: str, version: str) -> dict[str, Any]:
 
 def definition(name: str) -> dict[str, Any]:
     """Return a copy of a shared definition, with its references inlined."""
-    inlined: dict[str, Any] = _inline_references(_shared_definitions()[name])
+    inlined: dict[str, Any] = _inline_references(shared_definitions()[name])
     return inlined
 
 
 @functools.cache
-def _shared_definitions() -> dict[str, Any]:
+def shared_definitions() -> dict[str, Any]:
+    """Return the shared definitions, with their references. Do not modify them."""
     definitions: dict[str, Any] = _read("definitions.json")["$defs"]
     return definitions
 
 
 def _read(name: str) -> dict[str, Any]:
-    content: dict[str, Any] = json.loads((FOLDER / name).read_text("utf-8"))
+    content: dict[str, Any] = json.loads((FOLDER / name).read_text("utf-8"), object_hook=_add_scalars)
     return content
+
+
+def _add_scalars(node: dict[str, Any]) -> dict[str, Any]:
+    if "x-scalars" in node:
+        for name, schema in describe_scalars(node.pop("x-scalars")).items():
+            node["properties"][name] = schema | node["properties"].get(name, {})
+    return node
 
 
 def _inline_references(node: Any) -> Any:
@@ -74,7 +86,7 @@ def _inline_references(node: Any) -> Any:
     siblings = {name: _inline_references(value) for name, value in node.items() if name != "$ref"}
     if "$ref" not in node:
         return siblings
-    definition = _inline_references(_shared_definitions()[node["$ref"].partition(_DEFINITIONS_PREFIX)[2]])
+    definition = _inline_references(shared_definitions()[node["$ref"].partition(_DEFINITIONS_PREFIX)[2]])
     clash = definition.keys() & siblings.keys() - {"title", "description"}
     return (
         {**siblings, "allOf": [definition, *siblings.get("allOf", [])]}

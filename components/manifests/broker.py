@@ -4,7 +4,8 @@ import hashlib
 from typing import Any, Final
 
 from components.manifests.containers import Compute
-from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
+from components.manifests.function import TIMEOUT_MARGIN
+from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import VHOST
 from components.manifests.trigger import IN_BACKGROUND, compute_annotations

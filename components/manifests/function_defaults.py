@@ -1,4 +1,4 @@
-"""Default CPU, memory and scale of functions. They are the same in every environment."""
+"""Default CPU, memory and scale of functions, and their maximum timeout, in every environment."""
 
 from typing import Final
 
@@ -6,3 +6,4 @@ REQUESTS: Final = ("100m", "128Mi")
 LIMITS: Final = ("500m", "512Mi")
 MIN_SCALE: Final = 0
 MAX_SCALE: Final = 10
+MAX_TIMEOUT_SECONDS: Final = 300

@@ -19,7 +19,8 @@ from automation.events.http_binding import PREFIX, TRACE
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
 from components.event_paths import FUNCTION_DELIVERY_PATH
-from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
+from components.manifests.function import TIMEOUT_MARGIN
+from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
 from service.dependencies import ServiceDependencies
 from service.events.rejected_events import RejectedEvents
 from service.http.request_body import SMALL_BODY_BYTES, ByteBudget

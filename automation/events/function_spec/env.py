@@ -5,7 +5,7 @@ from typing import Final
 from automation.events import string_formats
 from automation.events.configuration import INPUT_FORMATS, SecretVariable
 from automation.events.field_readers import Fields, format_value, reject_unknown_fields, section
-from automation.events.string_formats import Syntax, matching
+from automation.events.string_formats import VARIABLE_NAME, Syntax, matching
 from components.manifests.function_variables import RESERVED, reserved_name_message
 from components.naming import SECRET_PREFIX
 
@@ -17,10 +17,6 @@ MAX_ENV_BYTES: Final = 64 * 1024
 The state stores the variables of every retained revision. Linux cannot start a process with a variable of
 over 128 KiB.
 """
-
-VARIABLE_NAME: Final = matching(
-    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
-)
 
 _SECRET: Final = Syntax(
     f"the name of a function Secret, which starts with {SECRET_PREFIX}",

@@ -6,20 +6,15 @@ from typing import Final
 from automation.events.field_readers import Fields, ParseContext, section, without_none
 from automation.events.function_ids import LABEL
 from automation.events.function_spec.resources import CPU, MEMORY, format_cpu, format_memory, quantity
-from automation.events.job_limits import (
-    GPU,
-    MAX_JOB_ATTEMPTS,
-    MAX_JOB_SECONDS,
-    MAX_PAYLOAD_BYTES,
-    JobChanges,
-    JobLimits,
-)
+from automation.events.function_spec.scalars import GPUS, list_names, read_scalar, read_scalars
+from automation.events.job_limits import GPU, MAX_DEVICES, MAX_PAYLOAD_BYTES, JobChanges, JobLimits
 from automation.events.json_text import to_json_text
 from automation.events.model import JobStart, Notice
 from automation.events.string_formats import matching
 
-_JOB_FIELDS: Final = ("timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries")
-_MAX_DEVICES: Final = 1000
+_JOB_FIELDS: Final = list_names(
+    "jobs", "timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries"
+)
 _PART: Final = "[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?"
 _RESOURCE: Final = matching(f"{_PART}/{_PART}", "an extended resource name, such as amd.com/gpu")
 _LABEL: Final = matching(
@@ -67,12 +62,11 @@ def _parse_schedules(block: Fields) -> tuple[str, ...]:
 def _job_overrides(block: Fields) -> JobChanges:
     resources = section(block, "resources", "cpu", "memory")
     return JobChanges(
-        timeout_seconds=block.integer("timeout_seconds", minimum=1, maximum=MAX_JOB_SECONDS),
+        **read_scalars(block, "jobs"),
         cpu=quantity(resources, "cpu", CPU, format_cpu) or None,
         memory=quantity(resources, "memory", MEMORY, format_memory) or None,
         devices=_parse_devices(block),
         node_selector=_parse_node_selector(block),
-        tries=block.integer("tries", minimum=1, maximum=MAX_JOB_ATTEMPTS),
     )
 
 
@@ -80,13 +74,13 @@ def _parse_devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
     if not block.has("gpu", "devices"):
         return None
     devices = dict[str, int]()
-    if gpus := block.integer("gpu", minimum=0, maximum=_MAX_DEVICES):
+    if gpus := read_scalar(block, GPUS):
         devices[GPU] = gpus
     for name, count in section(block, "devices").data.items():
-        if _RESOURCE.accepts(name) and type(count) is int and 0 < count <= _MAX_DEVICES:
+        if _RESOURCE.accepts(name) and type(count) is int and 0 < count <= MAX_DEVICES:
             devices[name] = count
         else:
-            allowed = f"{_RESOURCE.allowed}, with a count from 1 to {_MAX_DEVICES}"
+            allowed = f"{_RESOURCE.allowed}, with a count from 1 to {MAX_DEVICES}"
             block.reject(block.path("devices"), {name: count}, allowed)
     return tuple(sorted(devices.items()))
 

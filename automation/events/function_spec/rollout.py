@@ -3,42 +3,30 @@
 from itertools import pairwise
 
 from automation.events.configuration import FailureLimit, RolloutPolicy
-from automation.events.field_readers import (
-    Fields,
-    as_integer,
-    format_value,
-    reject_unknown_fields,
-    section,
-    without_none,
-)
+from automation.events.field_readers import Fields, as_integer, format_value, reject_unknown_fields, section
+from automation.events.function_spec.scalars import CANARY_PERCENT, list_names, read_scalar, read_scalars
 
 
 def failure_limit(rollout: Fields) -> FailureLimit:
     """Read the failure rate at which a revision is rolled back. Only `percent` is required."""
-    failures = section(rollout, "failures", "percent", "min_calls", "watch_seconds")
+    failures = section(rollout, "failures", *list_names("rollout.failures"))
     if not failures.has("percent"):
         failures.add_problem(
             failures.path("percent"), "missing; send the percentage of a revision's invocations that may fail"
         )
-    percent = failures.integer("percent", minimum=1, maximum=100)
-    calls = failures.integer("min_calls", minimum=1, maximum=100_000)
-    seconds = failures.integer("watch_seconds", minimum=0, maximum=3600)
-    return FailureLimit(percent=percent or 1, **without_none(min_calls=calls, watch_seconds=seconds))
+    return FailureLimit(**{"percent": 1} | read_scalars(failures, "rollout.failures"))
 
 
 def rollout_policy(rollout: Fields) -> RolloutPolicy | None:
     """Parse the rollout policy. Return None if `rollout` has only `failures`."""
-    names = ("steps", "percent", "pause_seconds", "ready_within_seconds")
+    names = list_names("rollout", "steps")
     reject_unknown_fields(rollout, "spec.rollout", *names, "failures")
     if rollout.has("failures") and not rollout.has(*names):
         return None
-    percent, steps = rollout.integer("percent", minimum=1, maximum=99), traffic_steps(rollout, "steps")
+    percent, steps = read_scalar(rollout, CANARY_PERCENT), traffic_steps(rollout, "steps")
     if rollout.has("percent") and rollout.has("steps"):
         rollout.add_problem("spec.rollout", "percent and steps are mutually exclusive; send only one of them")
-    pause = rollout.integer("pause_seconds", minimum=0, maximum=86_400)
-    ready = rollout.integer("ready_within_seconds", minimum=10, maximum=3600)
-    times = without_none(pause_seconds=pause, ready_within_seconds=ready)
-    return RolloutPolicy(steps=steps if percent is None else (percent,), **times)
+    return RolloutPolicy(steps=steps if percent is None else (percent,), **read_scalars(rollout, "rollout"))
 
 
 def traffic_steps(fields: Fields, name: str) -> tuple[int, ...]:

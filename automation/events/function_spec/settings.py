@@ -8,13 +8,14 @@ import re
 from typing import Any, Final
 
 from automation.events.configuration import Configuration, Durable, Public
-from automation.events.field_readers import Fields, reject_unknown_fields, section, without_none
-from automation.events.function_spec.env import VARIABLE_NAME, variables
+from automation.events.field_readers import Fields, reject_unknown_fields, section
+from automation.events.function_spec.env import variables
 from automation.events.function_spec.resources import requests_and_limits
 from automation.events.function_spec.rollout import failure_limit, rollout_policy
+from automation.events.function_spec.scalars import PUBLIC, list_names, read_scalar, read_scalars
 from automation.events.schedules import schedules
 from automation.events.triggers import returned_event_types, subscriptions
-from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs
+from components.manifests.function import FunctionArgs
 from components.manifests.invocation_history import MASKS_ALLOWED, HistorySettings, parse_masks
 
 _is_connection_name: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
@@ -23,12 +24,12 @@ _is_connection_name: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 def parse_configuration(spec: Fields) -> Configuration:
     """Parse the configuration in a spec. Omitted sections get the environment's defaults."""
     env, secrets = variables(spec)
-    timeout = spec.integer("timeout_seconds", minimum=1, maximum=MAX_TIMEOUT_SECONDS)
+    scalars = read_scalars(spec, "")
     rollout = section(spec, "rollout")
     return Configuration(
         **scaling_settings(section(spec, "scaling")),
         **requests_and_limits(section(spec, "resources")),
-        timeout_seconds=timeout,
+        **scalars,
         env=env,
         secrets=secrets,
         schedules=schedules(spec),
@@ -47,10 +48,7 @@ def durable_limits(spec: Fields) -> Durable | None:
     """Return a durable function's run timeout and retention, or None if it is not durable."""
     if not spec.has("durable") or spec.value("durable") is False:
         return None
-    durable = section(spec, "durable", "timeout_seconds", "retention_days")
-    seconds = durable.integer("timeout_seconds", minimum=1, maximum=Durable.timeout_seconds)
-    days = durable.integer("retention_days", minimum=1, maximum=90)
-    return Durable(**without_none(timeout_seconds=seconds, retention_days=days))
+    return Durable(**read_scalars(section(spec, "durable", *list_names("durable")), "durable"))
 
 
 def http_settings(spec: Fields) -> dict[str, Any]:
@@ -59,13 +57,11 @@ def http_settings(spec: Fields) -> dict[str, Any]:
     if value is None or value is False:
         return {}
     http = Fields({}, spec.problems) if value is True else section(spec, "http")
-    reject_unknown_fields(http, "spec.http", "public", "token_from", "signature_from")
-    authentication = {
-        name: http.text(name, syntax=VARIABLE_NAME) or "" for name in ("token_from", "signature_from")
-    }
-    if http.flag("public"):
+    reject_unknown_fields(http, "spec.http", *list_names("http"))
+    authentication = read_scalars(http, "http")
+    if read_scalar(http, PUBLIC):
         return {"http": True, "public": Public(**authentication)}
-    if any(authentication.values()):
+    if authentication:
         spec.add_problem(
             "spec.http",
             "token and signature authentication apply only to public functions; add `public: true`",
@@ -90,22 +86,10 @@ def history_settings(spec: Fields) -> HistorySettings | None:
 
 def scaling_settings(scaling: Fields) -> dict[str, Any]:
     """Return the configuration fields for autoscaling."""
-    reject_unknown_fields(
-        scaling,
-        "spec.scaling",
-        *("min_replicas", "min_scale", "max_replicas", "max_scale", "target_concurrency", "target"),
-        *("container_concurrency", "scale_down_delay_seconds", "target_burst_capacity"),
-    )
-    values = {
-        "min_scale": scaling.integer("min_replicas", "min_scale", minimum=0, maximum=100),
-        "max_scale": scaling.integer("max_replicas", "max_scale", minimum=1, maximum=1000),
-        "target_concurrency": scaling.integer("target_concurrency", "target", minimum=1, maximum=10_000),
-        "container_concurrency": scaling.integer("container_concurrency", minimum=0, maximum=1000),
-        "scale_down_delay_seconds": scaling.integer("scale_down_delay_seconds", minimum=0, maximum=3600),
-        "target_burst_capacity": scaling.integer("target_burst_capacity", minimum=0, maximum=10_000),
-    }
-    min_scale, max_scale = values["min_scale"], values["max_scale"] or FunctionArgs.max_scale
-    if min_scale is not None and min_scale > max_scale:
+    reject_unknown_fields(scaling, "spec.scaling", *list_names("scaling"))
+    values = read_scalars(scaling, "scaling")
+    min_scale, max_scale = values.get("min_scale", 0), values.get("max_scale", FunctionArgs.max_scale)
+    if min_scale > max_scale:
         scaling.add_problem(
             "spec.scaling.minReplicas", f"{min_scale} is greater than maxReplicas {max_scale}"
         )

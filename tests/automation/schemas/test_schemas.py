@@ -19,7 +19,7 @@ from tests.automation.factories import DIGEST, NOW
 from tests.automation.tables import cases
 
 ALL = {(name, version) for name, kind in TYPES.items() for version in kind.versions}
-DEFINITIONS = json.loads((schemas.FOLDER / "definitions.json").read_text())["$defs"]
+DEFINITIONS = schemas.shared_definitions()
 
 
 def test_every_type_has_valid_inlined_schema():

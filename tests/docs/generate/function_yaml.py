@@ -13,14 +13,16 @@ from typing import Any, Final
 
 import yaml
 
-from automation.events.configuration import Durable, FailureLimit, RolloutPolicy
+from automation.events.configuration import SCALARS, Durable
+from automation.events.function_spec.scalars import SCALAR_FIELDS
 from automation.events.job_limits import JobLimits
+from automation.schemas import shared_definitions
 from components.manifests.function import FunctionArgs
 from kn_lambda.function_schema import SECRETS_SCHEMA
 
 ROOT: Final = Path(__file__).parents[3]
 PAGE: Path = ROOT / "docs" / "reference" / "function-yaml.md"
-DEFINITIONS: Final = json.loads((ROOT / "automation" / "schemas" / "definitions.json").read_text())["$defs"]
+DEFINITIONS: Final = shared_definitions()
 
 Schema = dict[str, Any]
 
@@ -107,6 +109,15 @@ def _code(value: object) -> str:
     return f"`{value}`"
 
 
+def _scalar(path: str, example: str, guide: str = "", default: str = "") -> dict[str, Field]:
+    """Return the entry of a declared scalar field. `default` replaces the declared default with a text."""
+    field = SCALAR_FIELDS[path]
+    component_defaults = {declared: getattr(FunctionArgs, name) for name, declared in SCALARS.items()}
+    value = component_defaults.get(field, field.default)
+    default = default or (_NONE if value in (None, "") else _code(json.dumps(value)))
+    return {path: Field(default, example, guide, field.aliases)}
+
+
 _NONE: Final = "none"
 _REQUIRED: Final = "none; the field is required"
 _DETECTED: Final = "detected from the code"
@@ -135,9 +146,7 @@ FIELDS: Final = {
         "runtime: {command: 'gunicorn wsgi:application'}",
         "web-functions.md#start-commands",
     ),
-    "timeoutSeconds": Field(
-        _code(FunctionArgs.timeout_seconds), "timeoutSeconds: 30", "errors-and-retries.md#timeouts"
-    ),
+    **_scalar("timeoutSeconds", "timeoutSeconds: 30", "errors-and-retries.md#timeouts"),
     "env": Field(
         _NONE,
         "env: [{name: MODE, value: fast}, "
@@ -154,38 +163,30 @@ FIELDS: Final = {
         "`cpu: {}`, `memory: {}`".format(*FunctionArgs.limits), "resources: {limits: {cpu: '1', memory: 1Gi}}"
     ),
     "scaling": Field("see the fields below", "scaling: {minReplicas: 1, maxReplicas: 5}"),
-    "scaling.minReplicas": Field(
-        _code(FunctionArgs.min_scale),
-        "scaling: {minReplicas: 1}",
-        "handlers.md#scale-to-zero-and-cold-starts",
-        ("minScale",),
+    **_scalar(
+        "scaling.minReplicas", "scaling: {minReplicas: 1}", "handlers.md#scale-to-zero-and-cold-starts"
     ),
-    "scaling.maxReplicas": Field(
-        _code(FunctionArgs.max_scale), "scaling: {maxReplicas: 50}", aliases=("maxScale",)
+    **_scalar("scaling.maxReplicas", "scaling: {maxReplicas: 50}"),
+    **_scalar(
+        "scaling.containerConcurrency", "scaling: {containerConcurrency: 1}", "handlers.md#concurrency"
     ),
-    "scaling.containerConcurrency": Field(
-        _code(FunctionArgs.container_concurrency),
-        "scaling: {containerConcurrency: 1}",
-        "handlers.md#concurrency",
-    ),
-    "scaling.targetConcurrency": Field(
-        _code(FunctionArgs.target_concurrency), "scaling: {targetConcurrency: 5}", aliases=("target",)
-    ),
-    "scaling.scaleDownDelaySeconds": Field(
-        _code(FunctionArgs.scale_down_delay_seconds), "scaling: {scaleDownDelaySeconds: 300}"
-    ),
-    "scaling.targetBurstCapacity": Field(
-        "Knative's setting, 211 unless the cluster changes it",
+    **_scalar("scaling.targetConcurrency", "scaling: {targetConcurrency: 5}"),
+    **_scalar("scaling.scaleDownDelaySeconds", "scaling: {scaleDownDelaySeconds: 300}"),
+    **_scalar(
+        "scaling.targetBurstCapacity",
         "scaling: {targetBurstCapacity: 0}",
         "handlers.md#bypass-the-activator",
+        default="Knative's setting, 211 unless the cluster changes it",
     ),
     "http": Field("none; only a web application serves every request", "http: {}", "web-functions.md"),
-    "http.public": Field("`false`", "http: {public: true}", "public-functions.md"),
-    "http.tokenFrom": Field(
-        _NONE, "http: {public: true, tokenFrom: TOKEN}", "public-functions.md#authenticate-callers"
+    **_scalar("http.public", "http: {public: true}", "public-functions.md", default="`false`"),
+    **_scalar(
+        "http.tokenFrom", "http: {public: true, tokenFrom: TOKEN}", "public-functions.md#authenticate-callers"
     ),
-    "http.signatureFrom": Field(
-        _NONE, "http: {public: true, signatureFrom: WEBHOOK_KEY}", "public-functions.md#signed-requests"
+    **_scalar(
+        "http.signatureFrom",
+        "http: {public: true, signatureFrom: WEBHOOK_KEY}",
+        "public-functions.md#signed-requests",
     ),
     "connections": Field(_NONE, "connections: [orders-db, functions]", "connections.md"),
     "on": Field(_NONE, "'on': [order.paid]", "custom-events.md#subscribe-to-events"),
@@ -224,25 +225,17 @@ FIELDS: Final = {
         "rollout: {steps: [10, 50]}",
         "rollouts.md#canary-deployments",
     ),
-    "rollout.percent": Field(_NONE, "rollout: {percent: 10}"),
-    "rollout.pauseSeconds": Field(
-        _code(RolloutPolicy.pause_seconds), "rollout: {steps: [10, 50], pauseSeconds: 60}"
-    ),
-    "rollout.readyWithinSeconds": Field(
-        _code(RolloutPolicy.ready_within_seconds), "rollout: {readyWithinSeconds: 120}"
-    ),
+    **_scalar("rollout.percent", "rollout: {percent: 10}"),
+    **_scalar("rollout.pauseSeconds", "rollout: {steps: [10, 50], pauseSeconds: 60}"),
+    **_scalar("rollout.readyWithinSeconds", "rollout: {readyWithinSeconds: 120}"),
     "rollout.failures": Field(
         "the stack key `functionRolloutFailurePercent`, which is off by default",
         _FAILURES,
         "rollouts.md#automatic-rollback",
     ),
-    "rollout.failures.percent": Field(_REQUIRED, "rollout: {failures: {percent: 5}}"),
-    "rollout.failures.minCalls": Field(
-        _code(FailureLimit.min_calls), "rollout: {failures: {percent: 5, minCalls: 50}}"
-    ),
-    "rollout.failures.watchSeconds": Field(
-        _code(FailureLimit.watch_seconds), "rollout: {failures: {percent: 5, watchSeconds: 300}}"
-    ),
+    **_scalar("rollout.failures.percent", "rollout: {failures: {percent: 5}}", default=_REQUIRED),
+    **_scalar("rollout.failures.minCalls", "rollout: {failures: {percent: 5, minCalls: 50}}"),
+    **_scalar("rollout.failures.watchSeconds", "rollout: {failures: {percent: 5, watchSeconds: 300}}"),
     "canary": Field("the steps in `rollout`", "canary: [10, 50]"),
     "replayTest": Field("`false`", "replayTest: true", "replay-tests.md#replay-tests", ("try",)),
     "history": Field(
@@ -256,16 +249,14 @@ FIELDS: Final = {
         "`false`", "history: {requests: true}", "replay-tests.md#record-outgoing-http-requests"
     ),
     "jobs": Field("none; the function cannot run as a Job", "jobs: {}", "jobs.md"),
-    "jobs.timeoutSeconds": Field(
-        _code(JobLimits.timeout_seconds), "jobs: {timeoutSeconds: 21600}", aliases=("timeout_seconds",)
-    ),
+    **_scalar("jobs.timeoutSeconds", "jobs: {timeoutSeconds: 21600}"),
     "jobs.resources": Field(
         f"`cpu: {JobLimits.cpu}`, `memory: {JobLimits.memory}`", "jobs: {resources: {cpu: '4', memory: 16Gi}}"
     ),
-    "jobs.gpu": Field("`0`", "jobs: {gpu: 1}"),
+    **_scalar("jobs.gpu", "jobs: {gpu: 1}"),
     "jobs.devices": Field(_NONE, "jobs: {devices: {amd.com/gpu: 1}}"),
     "jobs.nodeSelector": Field(_NONE, "jobs: {nodeSelector: {pool: gpu}}", aliases=("node_selector",)),
-    "jobs.tries": Field(_code(JobLimits.tries), "jobs: {tries: 1}"),
+    **_scalar("jobs.tries", "jobs: {tries: 1}"),
     "jobs.schedules": Field(
         _NONE, "schedules: [{name: nightly, schedule: '@daily'}], jobs: {schedules: [nightly]}"
     ),
@@ -274,14 +265,12 @@ FIELDS: Final = {
         "durable: {}",
         "durable-functions.md",
     ),
-    "durable.timeoutSeconds": Field(
-        f"`{Durable.timeout_seconds}` ({Durable.timeout_seconds // 86400} days)",
+    **_scalar(
+        "durable.timeoutSeconds",
         "durable: {timeoutSeconds: 3600}",
-        aliases=("timeout_seconds",),
+        default=f"`{Durable.timeout_seconds}` ({Durable.timeout_seconds // 86400} days)",
     ),
-    "durable.retentionDays": Field(
-        _code(Durable.retention_days), "durable: {retentionDays: 30}", aliases=("retention_days",)
-    ),
+    **_scalar("durable.retentionDays", "durable: {retentionDays: 30}"),
     "build": Field(_NONE, "build: {force: true}"),
     "build.force": Field("`false`", "build: {force: true}", aliases=("forceRebuild",)),
     "source": Field(
