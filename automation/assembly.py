@@ -69,8 +69,8 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.updates import secret_rotation
+from components.delivery_modes import AMQP
 from components.manifests import registry_garbage
-from components.settings.delivery import AMQP
 from monitor.events import Message
 
 

@@ -27,7 +27,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
         "manifests.kaniko",
         "manifests.knative",
     ),
-    "choices": ("engines", "event_paths", "settings.environment_defaults", *_SETTINGS),
+    "choices": ("engines", "event_paths", "settings.environment_defaults", *_SETTINGS, "naming"),
     "composition": ("component_args",),
     "declare": ("kubernetes_objects",),
     "drift": ("settings.drift",),

@@ -21,6 +21,7 @@ from components.manifests import consumer as consumer_manifests
 from components.manifests import flux
 from components.manifests import stores as stores_manifests
 from components.manifests.capacity import Capacity
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
@@ -39,13 +40,14 @@ from components.quotas import QuotasArgs
 from components.registry import PULL_SECRET, PUSH_SECRET, Registry, RegistryArgs
 from components.service import ServiceArgs
 from components.settings import RESPONSES, PlatformSettings
-from components.settings.delivery import CDEVENTS, group_by_trigger
+from components.settings.delivery import CDEVENTS, DeliverySettings, group_by_trigger
 from components.settings.fields import arguments
-from components.settings.functions import SHORTEN
+from components.settings.functions import SHORTEN, FunctionSettings
 from components.settings.registry import ECR
 from components.settings.storage import AWS
 from components.storage import Storage, StorageArgs
 from components.stores import Stores, StoresArgs, merge_docker_configs
+from kn_common.variables import to_variables
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -222,15 +224,17 @@ def service(
         tls=args.tls.enabled,
         variables={
             **args.variables(),
-            "EMIT_EVENTS": ",".join(_emitted_categories(args)),
             **_delivery_variables(args),
-            # With this issuer, Knative requests a certificate for each host, so long host names have never
-            # worked.
-            **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
-            "FUNCTION_CLIENT_ADDRESS_HEADER": _client_address_header(args),
-            **({"FUNCTION_REPORT_REFUSED": "true"} if stores_rejected_events(args) else {}),
-            "CLOSED_URL": "" if args.joined_mesh else _management_url(args),
-            "DEAD_LETTERS_URL": "" if args.delivery.dead_letter_uri else dead_letters_url(args.namespace),
+            **to_variables(
+                FunctionSettings,
+                # With this issuer, Knative requests a certificate for each host, so long host names have
+                # never worked.
+                long_hosts=(args.functions.long_hosts or SHORTEN) if args.knative.issuer else None,
+                client_address_header=_client_address_header(args),
+            ),
+            **to_variables(
+                ControlPlaneVariables, closed_url="" if args.joined_mesh else _management_url(args)
+            ),
             **telemetry.control_plane_tracing_variables(
                 args.observability.otlp_endpoint, args.observability.trace_ratio
             ),
@@ -263,17 +267,20 @@ def _management_url(args: PlatformSettings) -> str:
 
 def _delivery_variables(args: PlatformSettings) -> dict[str, str]:
     """Return the control plane's variables for event delivery. A consumer stores rejected events itself."""
-    delivery = args.delivery
-    return {
-        **(
-            {"REFUSED_EVENTS_URL": delivery.dead_letter_uri or dead_letters_url(args.namespace)}
-            if delivery.has_broker
-            else {"FUNCTION_TRIGGERS": "false"}
-        ),
+    delivery, handler_url = args.delivery, dead_letters_url(args.namespace)
+    return to_variables(
+        DeliverySettings,
+        emits=tuple(_emitted_categories(args)),
         # The control plane cannot derive the consumer's URL.
-        **({"BROKER_URL": broker_url(args)} if delivery.over_amqp else {}),
-        **({"SWITCHING_TO": delivery.eventing_delivery} if delivery.eventing_switch else {}),
-    }
+        broker_uri=broker_url(args) if delivery.over_amqp else None,
+    ) | to_variables(
+        ControlPlaneVariables,
+        triggers=delivery.has_broker,
+        refused_events_url=(delivery.dead_letter_uri or handler_url) if delivery.has_broker else None,
+        dead_letters_url="" if delivery.dead_letter_uri else handler_url,
+        function_report_refused=stores_rejected_events(args),
+        switching_to=delivery.eventing_delivery if delivery.eventing_switch else None,
+    )
 
 
 def broker_url(args: PlatformSettings) -> str:

@@ -17,6 +17,8 @@ from typing import Final
 
 from components import stages
 
+ENVIRONMENTS: Final = ("local", "dev", "stg", "prd")
+
 FUNCTION: Final = "lambda-"
 """The prefix of function names."""
 _SHARED_SECRET: Final = "shared.secrets"  # noqa: S105 - the end of a name
@@ -90,6 +92,15 @@ USAGE: Final = "usage/"
 """Prefix of the hourly usage of tenants, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"
 """Prefix of the empty objects that record when stages expire, in the bucket of functions' stacks."""
+
+BUCKET_ALLOWED: Final = (
+    "3 to 63 lower-case letters, digits, '.' and '-', starting and ending with a letter or digit, "
+    "without '..', and not an IP address"
+)
+IMAGE_ALLOWED: Final = (
+    "an image reference of at most 512 characters such as registry/repository:tag or "
+    "registry/repository@sha256:<64 hex digits>"
+)
 
 
 def is_label_value(text: str) -> bool:

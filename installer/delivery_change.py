@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+from components.delivery_modes import AMQP
 from components.manifests.consumer import NAME as CONSUMER
 from components.settings import values
-from components.settings.delivery import AMQP
 from engine.cli.exit_codes import CliError
 
 _GUIDE: Final = "docs/operations/event-delivery.md"

@@ -4,8 +4,21 @@ import json
 import os
 from pathlib import Path
 
+from components.engines import ENGINE_VARIABLE
 from components.event_paths import START_EVENTS_PATH
+from components.manifests.amqp_variables import AmqpProgramVariables, FolderSettings
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.knative import CALLER_ADDRESS_HEADER
+from components.manifests.server_variables import HttpVariables
+from components.settings.approval_rules import GateSettings
+from components.settings.builds import BuildSettings
+from components.settings.delivery import DeliverySettings
+from components.settings.functions import FunctionSettings
+from components.settings.registry import RegistrySettings
+from components.settings.service import ServiceSettings
+from components.settings.storage import StorageSettings
+from components.settings.tenants import TenantSettings
+from kn_common.variables import to_variables, variable_name
 from local import stack, start_message
 from local.api_tokens import write_token_list
 from local.client import TENANT
@@ -29,47 +42,60 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
     """Return the control plane's environment variables, independent of the user's environment."""
     return _inherited_variables() | {
         "MALLOC_ARENA_MAX": "2",  # Same value as in the image. See Dockerfile.
-        "ENVIRONMENT": "local",
-        "HOST": "127.0.0.1",
-        "PORT": str(port),
-        "NAMESPACE": NAMESPACE,
-        "S3_SOURCE_BUCKET": SOURCE_BUCKET,
-        "S3_TMP_BUCKET": CONTEXT_BUCKET,
-        "S3_ENDPOINT": addresses.storage,
-        "STORAGE_ACCESS_KEY_ID": ACCESS_KEY,
-        "STORAGE_SECRET_ACCESS_KEY": SECRET_KEY,
-        "STORAGE_USE_IAM": "false",
-        "ECR_REGISTRY": REGISTRY,
-        "KANIKO_IMAGE": KANIKO_IMAGE,
-        "MONITOR_IMAGE": MONITOR_IMAGE,
-        # Further builds wait in the control plane's queue. A build that waits for the node would fail after
-        # its grace period.
-        "MAX_CONCURRENT_JOBS": str(MAX_BUILDS),
-        "PYTHON_BASE_IMAGE": PYTHON_IMAGE,
+        **to_variables(
+            HttpVariables, host="127.0.0.1", port=port, api_tokens_file=str(write_token_list(addresses))
+        ),
+        **to_variables(
+            ControlPlaneVariables,
+            environment="local",
+            namespace=NAMESPACE,
+            source_bucket=SOURCE_BUCKET,
+            context_bucket=CONTEXT_BUCKET,
+            access_key_id=ACCESS_KEY,
+            secret_access_key=SECRET_KEY,
+            uses_iam=False,
+            registry=REGISTRY,
+            monitor_image=MONITOR_IMAGE,
+            # Further builds wait in the control plane's queue. A build that waits for the node would fail
+            # after its grace period.
+            build_limit=MAX_BUILDS,
+            durable_url=f"http://127.0.0.1:{port}",
+            start_events_url=f"http://127.0.0.1:{port}{START_EVENTS_PATH}",
+            function_url=f"http://{{name}}.{{namespace}}.localhost:{addresses.gateway.rsplit(':', 1)[1]}",
+            kubeconfig=str(Path(addresses.data) / "service-kubeconfig"),
+            backend_url=f"file://{addresses.data}/state",
+            passphrase=stack.PASSPHRASE,
+            dead_letters_url=addresses.dead_letter_api,
+        ),
+        **to_variables(StorageSettings, endpoint=addresses.storage),
+        **to_variables(BuildSettings, executor_image=KANIKO_IMAGE, python_image=PYTHON_IMAGE),
         **installed_languages.service_environment(),
-        "REGISTRY_INSECURE": "true",
-        "BROKER_URL": addresses.broker,
-        "EMIT_EVENTS": "lifecycle,alerts,audit",
-        "DURABLE_URL": f"http://127.0.0.1:{port}",
-        "START_EVENTS_URL": f"http://127.0.0.1:{port}{START_EVENTS_PATH}",
-        "FUNCTION_URL": f"http://{{name}}.{{namespace}}.localhost:{addresses.gateway.rsplit(':', 1)[1]}",
-        "FUNCTION_DOMAIN": "localhost",
-        "FUNCTION_CLIENT_ADDRESS_HEADER": CALLER_ADDRESS_HEADER,
-        "KUBECONFIG": str(Path(addresses.data) / "service-kubeconfig"),
-        "PULUMI_BACKEND_URL": f"file://{addresses.data}/state",
-        "PULUMI_CONFIG_PASSPHRASE": stack.PASSPHRASE,
-        "PULUMI_ENGINE": stack.setting("engine"),
-        "FUNCTION_LOOP_DETECTION": stack.setting("functionLoopDetection"),
-        "FUNCTION_SHARED_SOURCES": stack.setting("functionSharedSources"),
-        "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
-        "TENANT_ISOLATION": stack.setting("tenantIsolation"),
-        "TENANT_QUOTAS": stack.setting("tenantQuotas"),
-        "TENANT_USAGE_DAYS": stack.setting("tenantUsageDays"),
-        "TENANT_PLACEMENT": stack.setting("tenantPlacement"),
-        "DEAD_LETTERS_URL": addresses.dead_letter_api,
-        "API_TOKENS_FILE": str(write_token_list(addresses)),
-        "DEPLOY_MANAGES_TOKENS": stack.setting("serviceDeployManagesTokens"),
-        "CONSOLE": "true",
+        **to_variables(RegistrySettings, insecure=True),
+        **to_variables(DeliverySettings, broker_uri=addresses.broker, emits="lifecycle,alerts,audit"),
+        **to_variables(FunctionSettings, domain="localhost", client_address_header=CALLER_ADDRESS_HEADER),
+        **to_variables(ServiceSettings, console=True),
+        **_stack_variables(),
+    }
+
+
+def _stack_variables() -> dict[str, str]:
+    """Return the variables for the keys of the local stack that the control plane gets."""
+    return {
+        ENGINE_VARIABLE: stack.setting("engine"),
+        **to_variables(BuildSettings, packages_secret=stack.setting("buildPackagesSecret")),
+        **to_variables(ServiceSettings, deploy_manages_tokens=stack.setting("serviceDeployManagesTokens")),
+        **to_variables(
+            FunctionSettings,
+            loop_detection=stack.setting("functionLoopDetection"),
+            shared_sources=stack.setting("functionSharedSources"),
+        ),
+        **to_variables(
+            TenantSettings,
+            isolation=stack.setting("tenantIsolation"),
+            quotas=stack.setting("tenantQuotas"),
+            usage_days=stack.setting("tenantUsageDays"),
+            placement=stack.setting("tenantPlacement"),
+        ),
     }
 
 
@@ -80,25 +106,27 @@ def interactive_environment() -> dict[str, str]:
         "when": {"functions": [f"{TENANT}/{start_message.GATED_EXAMPLE}"]},
     }
     return {
-        "CONSOLE_PROGRAM": start_message.command(),
-        "GATE_RULES": stack.setting("gateRules") or json.dumps([gate]),
+        **to_variables(HttpVariables, console_program=start_message.command()),
+        **to_variables(GateSettings, rules=stack.setting("gateRules") or json.dumps([gate])),
     }
 
 
 def tracing_environment(endpoint: str) -> dict[str, str]:
     """Return the variables for exporting spans to a collector, or none if `endpoint` is empty."""
-    names = ("OTEL_EXPORTER_OTLP_ENDPOINT", "FUNCTION_OTLP_ENDPOINT")
+    names = ("OTEL_EXPORTER_OTLP_ENDPOINT", variable_name(ControlPlaneVariables, "function_otlp_endpoint"))
     return dict.fromkeys(names, endpoint) if endpoint else {}
 
 
 def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
     """Return the variables of the dead letter API, which reads the emulated Broker's folder."""
+    port, folder = (
+        addresses.dead_letter_api.rsplit(":", 1)[1],
+        Path(addresses.data, "eventing", "dead-letters"),
+    )
     return _inherited_variables() | {
-        "ENVIRONMENT": "local",
-        "PORT": addresses.dead_letter_api.rsplit(":", 1)[1],
-        "DLQ_FOLDER": str(Path(addresses.data) / "eventing" / "dead-letters"),
-        "TARGET_URL": addresses.broker,
-        "API_TOKENS_FILE": str(write_token_list(addresses)),
+        **to_variables(AmqpProgramVariables, environment="local"),
+        **to_variables(HttpVariables, port=port, api_tokens_file=str(write_token_list(addresses))),
+        **to_variables(FolderSettings, folder=str(folder), target_url=addresses.broker),
     }
 
 

@@ -14,6 +14,7 @@ import sys
 import uuid
 from collections.abc import Mapping
 
+from kn_common.job_variables import CALL
 from monitor import event_sender, logs
 from monitor.events import Message
 from monitor.stop import Stop
@@ -53,7 +54,7 @@ def invoke(environ: Mapping[str, str]) -> tuple[int, dict[str, str], bytes]:
     timeout = float(environ["TIMEOUT_SECONDS"]) + _MARGIN_SECONDS
     connection = http.client.HTTPConnection(host, port, timeout=timeout)
     try:
-        connection.request("POST", "/", environ["CALL"].encode(), {"Content-Type": _STRUCTURED})
+        connection.request("POST", "/", environ[CALL].encode(), {"Content-Type": _STRUCTURED})
         response = connection.getresponse()
         return (
             response.status,
@@ -66,7 +67,7 @@ def invoke(environ: Mapping[str, str]) -> tuple[int, dict[str, str], bytes]:
 
 def _attributes(headers: Mapping[str, str], environ: Mapping[str, str]) -> dict[str, str]:
     """Return the response's CloudEvent headers, with a deterministic ID for deduplication."""
-    event = json.loads(environ["CALL"])
+    event = json.loads(environ[CALL])
     event_headers = {
         name: value for name, value in headers.items() if name.startswith("ce-") or name == "content-type"
     }

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from kn_common.monitor_variables import Build
 from monitor.build_log import clean, tail
 from monitor.failures import Diagnosis, Reason
 from monitor.pod_status import Verdict
-from monitor.settings import Build
 
 COMPLETE = "network.notifi.lambda.build.complete"
 FAILED = "network.notifi.lambda.build.failed"

@@ -9,6 +9,8 @@ import sys
 import time
 from pathlib import Path
 
+from kn_common.monitor_variables import MonitorVariables
+from kn_common.variables import VariableReader
 from monitor.kubernetes import ApiUnavailable, annotate_job
 from monitor.settings import api_server_url
 
@@ -17,15 +19,16 @@ _RETRY_SECONDS = (1, 2, 4, 8, 15)
 
 def main(job: str, key: str, file: str) -> None:
     """Annotate the Job. Raises ApiUnavailable after half a minute of failures."""
+    api = VariableReader(os.environ).values(MonitorVariables, "pod_namespace", "token_file", "ca_file")
 
     def annotate() -> None:
         annotate_job(
             api_server_url(os.environ),
             {key: Path(file).read_text().strip()},
-            namespace=os.environ["POD_NAMESPACE"],
+            namespace=api["pod_namespace"],
             name=job,
-            token_file=os.environ["KUBE_TOKEN_FILE"],
-            ca_file=os.environ["KUBE_CA_FILE"],
+            token_file=api.get("token_file", ""),
+            ca_file=api.get("ca_file", ""),
         )
 
     for seconds in _RETRY_SECONDS:

@@ -6,7 +6,7 @@ import sys
 import time
 from typing import Any
 
-from monitor.settings import Build
+from kn_common.monitor_variables import Build
 
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 

@@ -22,6 +22,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from kn_common.monitor_variables import Rules
 from monitor.failures import Diagnosis, Exit, Reason, classify
 
 PULL_FAILURES = frozenset(
@@ -39,17 +40,6 @@ No replacement pod is started in that case.
 _KILLED = frozenset({137, 143})
 
 Pod = Mapping[str, Any]
-
-
-@dataclass(frozen=True, kw_only=True)
-class Rules:
-    """The build container, deadline and grace periods."""
-
-    container: str
-    """Name of the build container."""
-    deadline: datetime.timedelta
-    pull_grace: datetime.timedelta
-    start_grace: datetime.timedelta
 
 
 @dataclass(frozen=True, kw_only=True)

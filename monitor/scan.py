@@ -9,10 +9,10 @@ import logging
 import time
 from typing import Any
 
+from kn_common.monitor_variables import ScanSettings
 from monitor import trivy
 from monitor.build_log import clean
 from monitor.kubernetes import ApiUnavailable, PodGone, PodReader
-from monitor.settings import ScanSettings
 from monitor.stop import Stop
 
 MAX_MESSAGE_CHARACTERS = 500

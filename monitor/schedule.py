@@ -14,6 +14,7 @@ import time
 import uuid
 from collections.abc import Mapping
 
+from kn_common.job_variables import EVENT_ATTRIBUTES, EVENT_DATA, JOB_NAME, SCHEDULE_SECONDS
 from monitor import event_sender, logs
 from monitor.events import Message
 from monitor.stop import Stop
@@ -24,9 +25,9 @@ _MAX_DELAY_SECONDS = 3600
 
 def send_events(environ: Mapping[str, str], stop: Stop) -> bool:
     """Send the event at each of the minute's seconds. Return whether all events were accepted."""
-    job, now = environ["JOB_NAME"], time.time()
+    job, now = environ[JOB_NAME], time.time()
     minute = scheduled_minute(job, now)
-    for second in map(int, environ["SCHEDULE_SECONDS"].split(",")):
+    for second in map(int, environ[SCHEDULE_SECONDS].split(",")):
         at = minute * 60 + second
         if at > time.time() and stop.wait(at - time.time()):
             return False
@@ -48,13 +49,13 @@ def scheduled_minute(job: str, now: float) -> int:
 def _build_event(environ: Mapping[str, str], job: str, at: int) -> Message:
     """Return the event for a time. Its ID is the same in every attempt."""
     attributes = {
-        **json.loads(environ["EVENT_ATTRIBUTES"]),
+        **json.loads(environ[EVENT_ATTRIBUTES]),
         "specversion": "1.0",
         "id": str(uuid.uuid5(_NAMESPACE, f"{job}/{at}")),
         "time": f"{datetime.datetime.fromtimestamp(at, datetime.UTC):%Y-%m-%dT%H:%M:%SZ}",
     }
     headers = {f"ce-{name}": value for name, value in attributes.items()}
-    return Message({**headers, "content-type": "application/json"}, environ["EVENT_DATA"].encode())
+    return Message({**headers, "content-type": "application/json"}, environ[EVENT_DATA].encode())
 
 
 def main(environ: Mapping[str, str]) -> int:

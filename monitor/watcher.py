@@ -11,12 +11,12 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from kn_common.monitor_variables import Rules
 from monitor.kaniko import MAX_LOG_BYTES, cache_hits
 from monitor.kubernetes import ApiUnavailable, PodGone, PodReader
 from monitor.pod_status import (
     Cancelled,
     Pod,
-    Rules,
     Verdict,
     Waiting,
     created_at,

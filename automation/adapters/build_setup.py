@@ -15,6 +15,9 @@ from typing import Final
 
 from automation.adapters import context_download
 from automation.errors import DependencyUnavailable
+from kn_common.job_variables import CREDENTIAL_HASH_FILE, REGISTRY_PROXY
+from kn_common.monitor_variables import MonitorVariables
+from kn_common.variables import variable_name
 from monitor import credential
 
 _PROXY_START_SECONDS: Final = 120
@@ -24,10 +27,12 @@ _POLL_SECONDS: Final = 0.05
 def main(url: str, file: str, environ: Mapping[str, str]) -> None:
     """Prepare the pod. Raises DependencyUnavailable."""
     context_download.fetch(url, Path(file), environ)
-    if address := environ.get("REGISTRY_PROXY"):
+    if address := environ.get(REGISTRY_PROXY):
         _wait_for_proxy(address)
     # This is last, because a termination message would replace the log of a failure.
-    credential.generate(Path(environ["CREDENTIAL_FILE"]), Path(environ["CREDENTIAL_HASH_FILE"]))
+    credential.generate(
+        Path(environ[variable_name(MonitorVariables, "credential_file")]), Path(environ[CREDENTIAL_HASH_FILE])
+    )
 
 
 def _wait_for_proxy(address: str) -> None:

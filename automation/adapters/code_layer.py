@@ -32,6 +32,7 @@ from automation.source.image_layers import (
     NotReplaceable,
     PushedImage,
 )
+from kn_common.job_variables import BUILDER_OUTPUT, DIGEST_FILE
 
 _SPOOL_BYTES: Final = 8 * 1024 * 1024
 _ARCHITECTURE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
@@ -111,9 +112,9 @@ def main(arguments: Sequence[str], environ: Mapping[str, str]) -> None:
             program = compile_context(file, folder, download_compiler(compilers[0], folder, environ))
         with file.open("rb") as archive:
             pushed = push(create_repository_client(image, environ), reused, image, archive, program)
-        Path(environ["DIGEST_FILE"]).write_text(pushed.digest)
+        Path(environ[DIGEST_FILE]).write_text(pushed.digest)
         result_json = json.dumps({"name": image, "digest": pushed.digest})
-        Path(environ["BUILDER_OUTPUT"], "images").write_text(result_json)
+        Path(environ[BUILDER_OUTPUT], "images").write_text(result_json)
         print(f"Pushed {image}@{pushed.digest}", flush=True)  # noqa: T201
 
 

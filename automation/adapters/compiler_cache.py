@@ -30,6 +30,7 @@ from automation.errors import DependencyUnavailable
 from automation.source import go
 from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
 from automation.source.image_layers import MAX_REUSE_AGE, CompileError, Layer, LayerWriter, NotReplaceable
+from kn_common.job_variables import BUILDER_OUTPUT
 
 if TYPE_CHECKING or sys.version_info >= (3, 11, 4):
     import tarfile
@@ -185,7 +186,7 @@ def main(image: str, environ: Mapping[str, str], ended: threading.Event) -> None
     repository, tag = create_repository_client(image, environ), ImageName.parse(image).tag
     if fresh_manifest(repository, tag, _REFRESH_AGE):
         return
-    folder = Path(environ["BUILDER_OUTPUT"], COMPILER_ARCHIVES_FOLDER)
+    folder = Path(environ[BUILDER_OUTPUT], COMPILER_ARCHIVES_FOLDER)
     folder.mkdir()
     folder.chmod(0o777)  # the build command may run as another user
     while not (folder / COMPLETION_MARKER).exists():

@@ -17,6 +17,7 @@ from automation.adapters.registry_client import (
     Repository,
 )
 from automation.errors import DependencyUnavailable
+from kn_common.job_variables import ECR_REGION, INSECURE_REGISTRY
 
 _RETRY: Final = urllib3.Retry(total=2, status=0, backoff_factor=0.5)
 """Retries broken connections and limits redirects.
@@ -50,14 +51,12 @@ def create_repository_client(image: str, environ: Mapping[str, str]) -> Reposito
     """Return an image's repository, with the credentials from the build pod's environment."""
     host, name, *_ = ImageName.parse(image)
     http = urllib3.PoolManager(timeout=TIMEOUT, retries=_RETRY)
-    return Repository(
-        http, host, name, _auth_provider(host, environ), insecure="INSECURE_REGISTRY" in environ
-    )
+    return Repository(http, host, name, _auth_provider(host, environ), insecure=INSECURE_REGISTRY in environ)
 
 
 def _auth_provider(host: str, environ: Mapping[str, str]) -> AuthProvider:
     """Return the source of credentials: Docker's config.json or, for ECR, the pod's role."""
-    folder, region = environ.get("DOCKER_CONFIG"), environ.get("ECR_REGION")
+    folder, region = environ.get("DOCKER_CONFIG"), environ.get(ECR_REGION)
 
     def login() -> Mapping[str, str]:
         configured = read_docker_auth(Path(folder, "config.json") if folder else None, _host(host))

@@ -20,20 +20,13 @@ from automation.ports import BuildObjects, BuildObserver
 from components.manifests import kaniko
 from components.manifests.build_monitor import MONITOR
 from components.manifests.containers import plain_values
+from kn_common.monitor_variables import Build, Rules, ScanSettings
+from kn_common.variables import VariableReader
 from monitor.events import Message, build_message
 from monitor.failures import Diagnosis, Reason
-from monitor.pod_status import (
-    Pod,
-    Rules,
-    Verdict,
-    Waiting,
-    created_at,
-    evaluate,
-    track_waiting,
-    unscheduled_reason,
-)
+from monitor.pod_status import Pod, Verdict, Waiting, created_at, evaluate, track_waiting, unscheduled_reason
 from monitor.scan import START_SECONDS
-from monitor.settings import Build, InvalidSettings, build_from
+from monitor.settings import InvalidSettings, build_from
 
 RECONCILE_SECONDS: Final = 30.0
 """Interval of the checks for unreported builds and for queued builds that were missed."""
@@ -205,25 +198,22 @@ def _rules(job: Json, pod: Pod) -> Rules:
 
     An unscheduled pod gets no grace period, because its monitor is not running.
     """
-    environment = _monitor_environment(job)
+    rules = Rules(**VariableReader(_monitor_environment(job)).values(Rules))
     grace = datetime.timedelta(0) if unscheduled_reason(pod) else GRACE
     return Rules(
         container=kaniko.EXECUTOR,
         deadline=datetime.timedelta(seconds=job["spec"].get("activeDeadlineSeconds") or 86_400),
-        pull_grace=_duration(environment, "IMAGE_PULL_GRACE_SECONDS", 120) + grace,
-        start_grace=_duration(environment, "START_GRACE_SECONDS", 300) + grace,
+        pull_grace=rules.pull_grace + grace,
+        start_grace=rules.start_grace + grace,
     )
 
 
 def _success_grace_period(job: Json) -> datetime.timedelta:
     """Return the time allowed for the monitor to report a success, including any image scan."""
-    scan = _duration(_monitor_environment(job), "SCAN_TIMEOUT_SECONDS", 0)
+    scan: datetime.timedelta = (
+        VariableReader(_monitor_environment(job)).values(ScanSettings).get("timeout", datetime.timedelta())
+    )
     return GRACE + scan + datetime.timedelta(seconds=START_SECONDS if scan else 0)
-
-
-def _duration(environment: Mapping[str, str], name: str, default: int) -> datetime.timedelta:
-    text = environment.get(name, "")
-    return datetime.timedelta(seconds=int(text) if text.isdecimal() else default)
 
 
 def _pod_verdict(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime.timedelta) -> Verdict | None:

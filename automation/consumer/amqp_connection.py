@@ -18,8 +18,9 @@ from pamqp import base, commands, header, heartbeat
 
 from automation.consumer import amqp_frames as frames
 from automation.dead_letters import rabbitmq_connections
-from automation.dead_letters.rabbitmq_connections import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS, Server
+from automation.dead_letters.rabbitmq_connections import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS
 from automation.events.amqp_message import AmqpMessage
+from components.manifests.amqp_variables import Server
 
 OnMessage = Callable[[int, AmqpMessage], None]
 """Receives a delivery tag and its message."""

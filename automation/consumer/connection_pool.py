@@ -4,8 +4,8 @@ import asyncio
 from typing import Any
 
 from automation.consumer.amqp_connection import AmqpConnection
-from automation.dead_letters.rabbitmq_connections import Server
 from automation.events.amqp_message import AmqpMessage
+from components.manifests.amqp_variables import Server
 
 
 class ConnectionPool:

@@ -6,7 +6,7 @@ from automation.consumer.backlogs import Backlogs
 from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.queues import Queues
-from automation.dead_letters.rabbitmq_connections import Server
+from components.manifests.amqp_variables import Server
 from kn_common.system import REAL, System
 
 _BACKLOG_CONNECTIONS: Final = 16

@@ -11,6 +11,7 @@ from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
 from components import stages
 from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.manifests.amqp_variables import RouteVariables
 from components.manifests.function import START_EVENT, start_source
 
 SERVICE: Final = "service"
@@ -54,32 +55,12 @@ class Destination(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Routes:
+class Routes(RouteVariables):
     """The routing table.
 
     The control plane receives the types that it accepts, and all custom events. A function receives
     `parser.start` events for its tenant (source) and name (subject).
     """
-
-    service_url: str
-    service_types: frozenset[str] = frozenset()
-    """Event types for the control plane. Empty means all."""
-    custom_events_url: str = ""
-    """URL of the control plane for custom events. If empty, it is derived from `service_url`."""
-    service_timeout_seconds: float = 30.0
-    function_url: str = ""
-    """URL template for functions, with `{name}` and `{namespace}`.
-
-    If it is empty, functions receive no events.
-    """
-    namespace: str = ""
-    function_timeout_seconds: float = 330.0
-    """Longer than the longest invocation (300 s).
-
-    A delivery that times out first would be retried while the invocation still runs.
-    """
-    webhooks: tuple[tuple[str, str], ...] = ()
-    """Event types with the URL of a further receiver, such as a Receiver of Flux."""
 
     def destinations(self, attributes: Mapping[str, str]) -> list[Destination]:
         """Return an event's receivers. An event without a type goes to the control plane to be rejected."""

@@ -12,7 +12,6 @@ import fcntl
 import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -40,22 +39,13 @@ from automation.events.http_binding import STRUCTURED, is_structured
 from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.json_members import read_members
 from automation.events.json_text import JsonText, encode, to_json_text
+from components.manifests.amqp_variables import FolderSettings
 from kn_common.system import REAL, System
 
 _LOCK_FILE: Final = ".desk"
 _TIMEOUT_SECONDS: Final = 10.0
 _RETRIES: Final = 5
 """Retry count of local Triggers, the same as in a cluster. Used only for `x-death-count`."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class FolderSettings:
-    """Folder of the dead letters, and target of replays."""
-
-    folder: Path
-    target_url: str
-    most_replays: int
-    """An event that fails again after this many replays is poison."""
 
 
 class FolderDeadLetterStore:

@@ -39,6 +39,7 @@ from automation.dead_letters.views import (
 )
 from automation.events.amqp_message import AmqpMessage
 from components import stages
+from components.manifests.amqp_variables import ReplayVariables
 from kn_common.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
@@ -48,20 +49,10 @@ _CONCURRENT_REPLAYS: Final = 50
 
 
 @dataclass(frozen=True, kw_only=True)
-class ReplayPolicy:
+class ReplayPolicy(ReplayVariables):
     """Limits and intervals of replays."""
 
-    most_replays: int = 3
-    """An event that fails again after this many replays is poison."""
-    first_wait_seconds: float = 300.0
-    """Delay before the first scheduled replay of a dead letter. It doubles after each replay."""
     longest_wait_seconds: float = 6 * 3600.0
-    most_waiting: int = 100
-    """Maximum number of events in the target queue. Replays stop above this limit."""
-    gap_seconds: float = 0.1
-    """Pause between two replays, so that receivers keep up."""
-    batch: int = 10
-    """Maximum number of dead letters that one scheduled run replays, besides overflow."""
     has_consumer: bool = False
     """Whether the platform's consumer is deployed. Only it causes overflow."""
 

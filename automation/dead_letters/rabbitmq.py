@@ -38,7 +38,6 @@ from automation.dead_letters.rabbitmq_connections import (
     AMQP_ERRORS,
     CONFIRM_TIMEOUT_SECONDS,
     ReconnectingConnection,
-    Server,
     connect,
     open_channel,
 )
@@ -56,6 +55,7 @@ from automation.dead_letters.stores import (
 )
 from automation.events.amqp_message import AmqpMessage
 from automation.events.size_limits import MAX_MESSAGE_BYTES
+from components.manifests.amqp_variables import QueueVariables, Server
 
 LOCK_SUFFIX: Final = ".desk"
 """Suffix that is appended to the exchange name to form the name of the lock."""
@@ -73,22 +73,10 @@ _MAX_PROPERTIES_BYTES: Final = 128 * 1024 - 20
 
 
 @dataclass(frozen=True, kw_only=True)
-class RabbitmqSettings:
+class RabbitmqSettings(QueueVariables):
     """RabbitMQ server, and its exchanges and queues for dead letters."""
 
     server: Server
-    exchange: str
-    """Topic exchange for dead letters."""
-    queue: str
-    """Queue of waiting dead letters."""
-    poison_queue: str
-    """Queue of dead letters that failed again after too many replays."""
-    target_exchange: str
-    """Topic exchange for replayed events."""
-    target_queue: str
-    """Queue of replayed events. Only its length and consumer count are read."""
-    internal_queue: str = ""
-    """The consumer's queue without a length limit. While it is consumed, it replaces both targets."""
 
 
 class RabbitmqDeadLetterStore:

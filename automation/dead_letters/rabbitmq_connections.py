@@ -4,9 +4,7 @@ import asyncio
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Final, TypeVar
 from urllib.parse import quote, urlsplit
 
@@ -14,6 +12,7 @@ import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError
 
+from components.manifests.amqp_variables import Server
 from kn_common.tls import create_client_context
 
 _Result = TypeVar("_Result")
@@ -27,21 +26,6 @@ HEARTBEAT_SECONDS: Final = 10
 
 AMQP_ERRORS: Final = (AMQPError, ChannelInvalidStateError, OSError, TimeoutError)
 """Errors that the client raises when RabbitMQ or the connection fails."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Server:
-    """Address and credentials of RabbitMQ."""
-
-    url: str
-    """An amqp:// or amqps:// URL with host and port, and without credentials."""
-    username_file: Path
-    password_file: Path
-    ca_file: Path | None = None
-    """CA certificates for verifying RabbitMQ's certificate. None means the system's CAs."""
-    certificate_file: Path | None = None
-    """Client certificate, with its key in `key_file`. None means password authentication only."""
-    key_file: Path | None = None
 
 
 async def connect(server: Server) -> AbstractConnection:

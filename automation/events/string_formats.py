@@ -65,19 +65,11 @@ BUILD_ID: Final = matching(
 VARIABLE_NAME: Final = matching(
     r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
 )
-BUCKET: Final = Syntax(
-    "3 to 63 lower-case letters, digits, '.' and '-', starting and ending with a letter or digit, "
-    "without '..', and not an IP address",
-    naming.is_bucket,
-)
+BUCKET: Final = Syntax(naming.BUCKET_ALLOWED, naming.is_bucket)
 OBJECT_KEY: Final = Syntax(
     f"a relative path of 1 to {MAX_KEY_BYTES} bytes, without '..', '\\' or control characters", is_object_key
 )
-IMAGE: Final = Syntax(
-    "an image reference of at most 512 characters such as registry/repository:tag or "
-    "registry/repository@sha256:<64 hex digits>",
-    naming.is_image,
-)
+IMAGE: Final = Syntax(naming.IMAGE_ALLOWED, naming.is_image)
 DIGEST: Final = matching(r"sha256:[0-9a-f]{64}", "sha256:<64 lower-case hex digits>")
 CONTENT_HASH: Final = matching(r"[0-9a-f]{64}", "64 lower-case hex digits")
 PLAN_ID: Final = matching(r"plan-[0-9a-f]{32}", "the plan_id of a plan: plan-<32 lower-case hex digits>")

@@ -22,6 +22,7 @@ from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
 from components import naming, stages
 from components.declarations import Program, type_token
+from components.delivery_modes import AMQP
 from components.event_paths import BUILD_RESULTS_PATH
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, replay_test
@@ -38,7 +39,6 @@ from components.manifests.invocation_history import HistorySettings
 from components.manifests.invocation_records import RecordSupport
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
-from components.settings.delivery import AMQP
 from components.settings.functions import SERVICE
 from components.settings.tenant_placement import Workload
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.errors import InvalidEvent
+from components.manifests.function_defaults import SOURCE_FILE_BYTES, SOURCE_TOTAL_BYTES
 
 MAX_TEXT_BYTES: Final = 16 * 1024 * 1024
 """Total size limit for the files that are read in full: manifests and handler sources."""
@@ -32,8 +33,8 @@ class SourceLimits:
     """Limits on a function's files. They bound the memory, disk and time that one event uses."""
 
     files: int = 10_000
-    file_bytes: int = 100 * 1024 * 1024
-    total_bytes: int = 256 * 1024 * 1024
+    file_bytes: int = SOURCE_FILE_BYTES
+    total_bytes: int = SOURCE_TOTAL_BYTES
 
     @property
     def max_listed_files(self) -> int:

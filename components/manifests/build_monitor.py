@@ -15,6 +15,8 @@ from components.manifests.containers import (
     variables,
 )
 from components.manifests.metadata import Manifest
+from kn_common.monitor_variables import Build, MonitorVariables, Rules
+from kn_common.variables import to_variables, variable_name
 
 MONITOR: Final = "cloudevents-sidecar"
 MONITOR_COMPUTE: Final = Compute(cpu_requests=100, memory_requests=128, cpu_limits=100, memory_limits=128)
@@ -22,16 +24,13 @@ MONITOR_COMPUTE: Final = Compute(cpu_requests=100, memory_requests=128, cpu_limi
 _API_VOLUME: Final = "api-access"
 _API_PATH: Final = "/var/run/secrets/knative-lambda/api"
 API_MOUNT: Final = read_only(_API_VOLUME, _API_PATH)
-API_VARIABLES: Final = {"KUBE_TOKEN_FILE": f"{_API_PATH}/token", "KUBE_CA_FILE": f"{_API_PATH}/ca.crt"}
+API_VARIABLES: Final = to_variables(
+    MonitorVariables, token_file=f"{_API_PATH}/token", ca_file=f"{_API_PATH}/ca.crt"
+)
 CREDENTIAL: Final = {"name": "result-credential", "mountPath": "/var/run/secrets/knative-lambda/result"}
 CREDENTIAL_FILE: Final = f"{CREDENTIAL['mountPath']}/credential"
 """File with the credential of an isolated build, see `monitor.credential`."""
 _TOKEN_SECONDS: Final = 3600
-_PULL_GRACE_SECONDS: Final = 120
-"""Grace period for image pulls, in seconds.
-
-It is shorter than the grace period for scheduling, because most pulls fail on missing images.
-"""
 USER: Final = 1000
 """User and group ID of the monitor. The group makes the projected token readable without root."""
 
@@ -60,30 +59,37 @@ def container(
 
 
 def _environment(args: BuildArgs, watched: str, pushed_image: str, output: Manifest) -> list[Manifest]:
-    values = {
-        "BUILD_JOB_NAME": args.job_name,
-        "THIRD_PARTY_ID": args.third_party_id,
-        "PARSER_ID": args.parser_id,
-        "IMAGE_URI": args.image,
-        **({"PUSHED_IMAGE_URI": pushed_image} if pushed_image else {}),
-        "BUILD_ID": args.build_id,
-        "CONTENT_HASH": args.content_hash,
-        "CORRELATION_ID": args.correlation_id,
-        **({"TRACEPARENT": args.traceparent} if args.traceparent else {}),
-        **({"TRACESTATE": args.tracestate} if args.tracestate else {}),
-        "BROKER_URL": args.isolation.results_url if args.isolation else args.broker_url,
-        **({"CREDENTIAL_FILE": CREDENTIAL_FILE} if args.isolation else {}),
-        **({"PUSHED_IMAGES_TRUSTED": "true"} if args.has_proxy else {}),
-        "BUILD_CONTAINER": watched,
-        "PUSHED_IMAGES_FILE": f"{output['mountPath']}/images",
-        "BUILD_DEADLINE_SECONDS": str(args.deadline_seconds),
-        "START_GRACE_SECONDS": str(args.start_grace_seconds),
-        "IMAGE_PULL_GRACE_SECONDS": str(min(args.start_grace_seconds, _PULL_GRACE_SECONDS)),
-        **API_VARIABLES,
-        **(scan.monitor_variables(args.scan) if args.scan else {}),
-    }
-    pod_fields = [from_field("POD_NAME", "metadata.name"), from_field("POD_NAMESPACE", "metadata.namespace")]
-    return [*variables(values), *pod_fields]
+    values = to_variables(
+        Build,
+        MonitorVariables,
+        Rules,
+        job_name=args.job_name,
+        third_party_id=args.third_party_id,
+        parser_id=args.parser_id,
+        image_uri=args.image,
+        pushed_image=pushed_image or None,
+        build_id=args.build_id,
+        content_hash=args.content_hash,
+        correlation_id=args.correlation_id,
+        traceparent=args.traceparent or None,
+        tracestate=args.tracestate or None,
+        broker_url=args.isolation.results_url if args.isolation else args.broker_url,
+        credential_file=CREDENTIAL_FILE if args.isolation else None,
+        is_pushed_file_trusted=args.has_proxy,
+        container=watched,
+        pushed_file=f"{output['mountPath']}/images",
+        deadline=args.deadline_seconds,
+        start_grace=args.start_grace_seconds,
+        pull_grace=min(args.start_grace_seconds, Rules.pull_grace.seconds),
+    )
+    values |= API_VARIABLES | (scan.monitor_variables(args.scan) if args.scan else {})
+    pod_name = from_field(variable_name(MonitorVariables, "pod_name"), "metadata.name")
+    return [*variables(values), pod_name, pod_namespace_variable()]
+
+
+def pod_namespace_variable() -> Manifest:
+    """Return the variable with the pod's namespace."""
+    return from_field(variable_name(MonitorVariables, "pod_namespace"), "metadata.namespace")
 
 
 def api_volume() -> Manifest:

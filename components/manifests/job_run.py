@@ -29,6 +29,7 @@ from components.manifests.function import (
 )
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, object_meta
 from components.manifests.placement import ANYWHERE, Placement
+from kn_common.job_variables import CALL
 
 COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
@@ -38,7 +39,6 @@ TRY: Final = "build.notifi.network/try"
 LAST_ATTEMPT: Final = "build.notifi.network/last-try"
 REQUESTED_AT: Final = "build.notifi.network/asked-at"
 CALLER: Final = "caller"
-_CALL: Final = "CALL"
 UNRECORDED_TTL_SECONDS: Final = 30 * 86_400
 """The TTL of a Job whose result is not recorded yet. It is the longest tolerated control plane outage."""
 RECORDED_TTL_SECONDS: Final = 3600
@@ -120,8 +120,8 @@ def retry_job(job: Manifest, name: str) -> Manifest:
     (caller,) = template["spec"]["containers"]
     event = json.loads(event_of(caller))
     event["data"].setdefault("metadata", {})["retryCount"] = number - 1
-    other_variables = [entry for entry in caller["env"] if entry["name"] != _CALL]
-    caller["env"] = [variable(_CALL, _compact_json(event)), *other_variables]
+    other_variables = [entry for entry in caller["env"] if entry["name"] != CALL]
+    caller["env"] = [variable(CALL, _compact_json(event)), *other_variables]
     copied_keys = ("backoffLimit", "activeDeadlineSeconds", "ttlSecondsAfterFinished")
     spec = {"suspend": True, **{key: spec[key] for key in copied_keys}, "template": template}
     metadata = {
@@ -146,7 +146,7 @@ def _compact_json(event: Any) -> str:
 
 def event_of(caller: Manifest) -> str:
     """Return the event in the container that calls the function, as JSON."""
-    return plain_values(caller)[_CALL]
+    return plain_values(caller)[CALL]
 
 
 def _is_job_controller_label(label: str) -> bool:
@@ -193,7 +193,7 @@ def _function(args: RunArgs) -> Manifest:
 
 def _caller(args: RunArgs) -> Manifest:
     values = {
-        _CALL: args.event,
+        CALL: args.event,
         "TIMEOUT_SECONDS": str(args.timeout_seconds),
         "BROKER_URL": args.function.broker_url,
         "PORT": str(PORT),

@@ -21,6 +21,8 @@ from components.manifests.containers import (
     variable,
 )
 from components.manifests.metadata import Manifest
+from kn_common.monitor_variables import ScanSettings
+from kn_common.variables import to_variables
 
 SCANNER: Final = "scanner"
 FOLDER: Final = "/scan"
@@ -90,7 +92,7 @@ def container(
     `login` is the volume with the registry credentials. `region` contains the AWS region variable.
     """
     values = {
-        "SCAN_FOLDER": FOLDER,
+        **to_variables(ScanSettings, folder=FOLDER),
         "TMPDIR": f"{FOLDER}/tmp",  # noqa: S108 - inside the container
         "HOME": FOLDER,
         "DOCKER_CONFIG": _LOGIN if login else "",
@@ -126,8 +128,4 @@ def volume() -> Manifest:
 
 def monitor_variables(args: ScanArgs) -> dict[str, str]:
     """Return the monitor's environment variables."""
-    return {
-        "SCAN_FOLDER": FOLDER,
-        "SCAN_CONTAINER": SCANNER,
-        "SCAN_TIMEOUT_SECONDS": str(args.timeout_seconds),
-    }
+    return to_variables(ScanSettings, folder=FOLDER, container=SCANNER, timeout=args.timeout_seconds)

@@ -11,8 +11,17 @@ from components.engines import EMBEDDED
 from components.manifests import kaniko
 from components.manifests.capacity import Capacity
 from components.manifests.containers import from_field, from_secret, variable
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.metadata import Manifest
 from components.manifests.network_policies import API_HTTP, BROKER_HTTP, DURABLE_HTTP
+from components.manifests.server_variables import (
+    HttpVariables,
+    ProgramVariables,
+    RateVariables,
+    SignatureSettings,
+    TlsSettings,
+)
+from kn_common.variables import to_variables, variable_name
 
 if TYPE_CHECKING:
     import pulumi
@@ -21,6 +30,7 @@ STATE_SECRET: Final = "knative-lambda-state"  # noqa: S105 - an object's name
 PASSPHRASE: Final = "passphrase"  # noqa: S105 - a key's name
 TOKENS: Final = "tokens"
 TOKENS_FOLDER: Final = "/etc/knative-lambda/api"
+TOKENS_FILE: Final = f"{TOKENS_FOLDER}/{TOKENS}"
 TLS_FOLDER: Final = "/etc/knative-lambda/tls"
 KEYS: Final = "keys"
 KEYS_FOLDER: Final = "/etc/knative-lambda/signatures"
@@ -36,7 +46,7 @@ class ServiceArgs:
     """The control plane's configuration.
 
     `variables` carries the stack's options. Some options also have a field, for programs that use only the
-    Service component.
+    Service component, which adds them to `variables`.
     """
 
     namespace: "pulumi.Input[str]"
@@ -125,14 +135,18 @@ def environment(args: ServiceArgs) -> list[Manifest]:
     plain = {name: value for name, value in _values(args).items() if value}
     secret = {}
     if args.static_keys:  # set twice: for the storage client and for the state backend client
-        for prefix in ("STORAGE", "AWS"):
-            secret[f"{prefix}_ACCESS_KEY_ID"] = (kaniko.STORAGE_SECRET, kaniko.ACCESS_KEY_ID)
-            secret[f"{prefix}_SECRET_ACCESS_KEY"] = (kaniko.STORAGE_SECRET, kaniko.SECRET_ACCESS_KEY)
+        key_id, key = (
+            (kaniko.STORAGE_SECRET, name) for name in (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
+        )
+        secret[variable_name(ControlPlaneVariables, "access_key_id")] = secret["AWS_ACCESS_KEY_ID"] = key_id
+        secret[variable_name(ControlPlaneVariables, "secret_access_key")] = secret[
+            "AWS_SECRET_ACCESS_KEY"
+        ] = key
     if args.passphrase is not None or args.passphrase_stored:
-        secret["PULUMI_CONFIG_PASSPHRASE"] = (STATE_SECRET, PASSPHRASE)
+        secret[variable_name(ControlPlaneVariables, "passphrase")] = (STATE_SECRET, PASSPHRASE)
     return [
         *(variable(name, plain[name]) for name in sorted(plain)),
-        from_field("NAMESPACE", "metadata.namespace"),
+        from_field(variable_name(ControlPlaneVariables, "namespace"), "metadata.namespace"),
         *(from_secret(name, *secret[name]) for name in sorted(secret)),
         *args.telemetry,
     ]
@@ -140,44 +154,36 @@ def environment(args: ServiceArgs) -> list[Manifest]:
 
 def _values(args: ServiceArgs) -> dict[str, Any]:
     """Return the plain values. An empty string selects the control plane's default."""
+    has_tokens, has_keys = args.api_tokens is not None, args.signature_keys is not None
+    is_attested = args.attestation_key is not None
+    tls = to_variables(TlsSettings, certificate=f"{TLS_FOLDER}/tls.crt", key=f"{TLS_FOLDER}/tls.key")
     return {
-        "ENVIRONMENT": args.environment,
-        "LOG_LEVEL": args.log_level,
-        "API_PORT": str(API_HTTP) if args.api_tokens is not None else "",
-        "BROKER_PORT": str(BROKER_HTTP),
-        "DURABLE_PORT": str(DURABLE_HTTP),
-        "BROKER_NAME": args.broker_name,
-        "BROKER_URL": args.broker_url,
-        "EMIT_EVENTS": ",".join(args.emits),
-        "K_SINK": args.sink_uri,
-        "SCHEDULER_URL": args.scheduler_uri,
-        "PULUMI_ENGINE": args.engine,
-        "PULUMI_BACKEND_URL": args.state_url,
-        "ECR_REGISTRY": args.registry,
-        "ECR_REPOSITORY": args.repository,
-        "ECR_CACHE_REPOSITORY": args.cache_repository,
-        "REGISTRY_PULL_SECRET": args.pull_secret,
-        "REGISTRY_PUSH_SECRET": args.push_secret,
-        "REGISTRY_LOGIN_FILE": f"{LOGIN_FOLDER}/.dockerconfigjson" if args.registry_login else "",
-        "REGISTRY_INSECURE": "true" if args.insecure_registry else "",
-        "MONITOR_IMAGE": args.image,
-        "MAX_CONCURRENT_JOBS": str(args.capacity.builds),
-        "AWS_REGION": args.region,
-        "S3_SOURCE_BUCKET": args.source_bucket,
-        "S3_TMP_BUCKET": args.context_bucket,
-        "S3_ENDPOINT": args.storage_endpoint,
-        "S3_FORCE_PATH_STYLE": "" if args.storage_path_style else "false",
-        "STORAGE_USE_IAM": "" if args.static_keys else "true",
-        "API_TOKENS_FILE": f"{TOKENS_FOLDER}/{TOKENS}" if args.api_tokens is not None else "",
-        "TLS_CERT_FILE": f"{TLS_FOLDER}/tls.crt" if args.tls else "",
-        "TLS_KEY_FILE": f"{TLS_FOLDER}/tls.key" if args.tls else "",
-        "SIGNATURE_KEYS_FILE": f"{KEYS_FOLDER}/{KEYS}" if args.signature_keys is not None else "",
-        "ATTESTATION_KEY_FILE": f"{ATTESTATION_FOLDER}/{ATTESTATION_KEY}"
-        if args.attestation_key is not None
-        else "",
-        "LOKI_LOGIN_FILE": f"{LOKI_FOLDER}/{LOKI_LOGIN}" if args.loki_login is not None else "",
-        "SIGNED_PATHS": ",".join(args.signed_paths),
-        "SOURCE_RATE": str(args.source_rate or ""),
-        "SOURCE_BURST": str(args.source_burst or ""),
+        **to_variables(ProgramVariables, log_level=args.log_level),
+        **to_variables(HttpVariables, broker_port=BROKER_HTTP, durable_port=DURABLE_HTTP),
+        **(to_variables(HttpVariables, api_port=API_HTTP, api_tokens_file=TOKENS_FILE) if has_tokens else {}),
+        **(to_variables(SignatureSettings, keys_file=f"{KEYS_FOLDER}/{KEYS}") if has_keys else {}),
+        **(tls if args.tls else {}),
+        **to_variables(
+            RateVariables, source_rate=args.source_rate or "", source_burst=args.source_burst or ""
+        ),
+        **to_variables(
+            ControlPlaneVariables,
+            environment=args.environment,
+            broker_name=args.broker_name,
+            backend_url=args.state_url,
+            registry=args.registry,
+            repository=args.repository,
+            cache_repository=args.cache_repository,
+            pull_secret=args.pull_secret,
+            push_secret=args.push_secret,
+            registry_login_file=f"{LOGIN_FOLDER}/.dockerconfigjson" if args.registry_login else "",
+            monitor_image=args.image,
+            build_limit=args.capacity.builds,
+            source_bucket=args.source_bucket,
+            context_bucket=args.context_bucket,
+            uses_iam=None if args.static_keys else True,
+            attestation_key_file=f"{ATTESTATION_FOLDER}/{ATTESTATION_KEY}" if is_attested else "",
+            loki_login_file=f"{LOKI_FOLDER}/{LOKI_LOGIN}" if args.loki_login is not None else "",
+        ),
         **args.variables,
     }

@@ -18,7 +18,6 @@ from components.manifests.containers import (
     NO_API_ACCESS,
     Compute,
     compute_resources,
-    from_field,
     literal,
     read_only,
     restricted,
@@ -166,7 +165,7 @@ def _recorder(args: ServiceImageArgs, job_name: str) -> Manifest:
         build_monitor.API_MOUNT,
         command=["python", "-m", "monitor.job_annotation", job_name, DIGEST_ANNOTATION, _DIGEST_FILE],
         workingDir=_CONTEXT,
-        env=[*variables(build_monitor.API_VARIABLES), from_field("POD_NAMESPACE", "metadata.namespace")],
+        env=[*variables(build_monitor.API_VARIABLES), build_monitor.pod_namespace_variable()],
     )
 
 

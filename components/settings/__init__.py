@@ -14,8 +14,8 @@ import importlib
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from components.naming import ENVIRONMENTS
     from components.settings.delivery import EVENT_TYPES, RESPONSES
-    from components.settings.environment_defaults import ENVIRONMENTS
     from components.settings.registry import REGISTRIES
     from components.settings.stack_configuration import KEYS, PlatformSettings, SettingsError
 
@@ -29,7 +29,7 @@ __all__ = [
     "SettingsError",
 ]
 
-_MODULES: Final = ("stack_configuration", "delivery", "environment_defaults", "registry")
+_MODULES: Final = ("stack_configuration", "delivery", "registry")
 
 
 def __getattr__(name: str) -> Any:

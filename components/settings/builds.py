@@ -7,8 +7,10 @@ from typing import ClassVar, Final
 from components import naming
 from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.containers import Compute
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.settings import values
 from components.settings.fields import Group, setting
+from kn_common.variables import to_variables
 
 BY_JOB: Final = "job"
 BY_SERVICE: Final = "service"
@@ -228,8 +230,8 @@ class BuildSettings(Group):
 
     def variables(self) -> dict[str, str]:
         """Return the control plane's environment variables, with sizes in bytes."""
-        return {
-            **super().variables(),
-            "SOURCE_MAX_FILE_BYTES": str(self.max_file_mib * _MIB or ""),
-            "SOURCE_MAX_TOTAL_BYTES": str(self.max_total_mib * _MIB or ""),
-        }
+        return super().variables() | to_variables(
+            ControlPlaneVariables,
+            source_max_file_bytes=self.max_file_mib * _MIB or "",
+            source_max_total_bytes=self.max_total_mib * _MIB or "",
+        )

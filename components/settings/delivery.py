@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from components import naming
+from components.delivery_modes import AMQP, DELIVERIES, TRIGGERS
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import PING
 from components.settings import values
@@ -55,11 +56,6 @@ AUDIT: Final = "audit"
 CDEVENTS: Final = "cdevents"
 EVENT_CATEGORIES: Final = (LIFECYCLE, ALERTS, AUDIT, CDEVENTS)
 """Categories of the platform's published events."""
-
-TRIGGERS: Final = "triggers"
-AMQP: Final = "amqp"
-DELIVERIES: Final = (TRIGGERS, AMQP)
-"""Knative Eventing's Broker and Triggers, or the platform's consumer that reads RabbitMQ directly."""
 
 
 def group_by_trigger(event_types: Iterable[str], *, is_shared: bool) -> dict[str, list[str]]:

@@ -10,8 +10,6 @@ from typing import Final
 from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
 
-ENVIRONMENTS: Final = ("local", "dev", "stg", "prd")
-
 LOCAL_BUILDS: Final = 5
 """Concurrent builds on a developer's machine; CAPACITIES has the limits of the other environments."""
 

@@ -7,8 +7,10 @@ from typing import Any, ClassVar, Final
 import pulumi
 
 from components import naming
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.settings import values
 from components.settings.fields import SECRET, Group, from_environment_name, setting
+from kn_common.variables import to_variables
 
 REGISTRIES: Final = ("ghcr.io/osscontainertools", "ghcr.io/aquasecurity")
 """Default registries besides the platform's own: Kaniko's executor and Trivy are there."""
@@ -149,10 +151,10 @@ class RegistrySettings(Group):
 
     def variables(self) -> dict[str, str]:
         """Return the control plane's environment variables. Those for new repositories are only for ECR."""
-        all_variables = {**super().variables(), "ECR_KMS_KEY_ARN": self.kms_key_arn}
+        kms_key = to_variables(ControlPlaneVariables, registry_kms_key_arn=self.kms_key_arn)
         return {
             name: text
-            for name, text in all_variables.items()
+            for name, text in (super().variables() | kms_key).items()
             if self.provider == ECR or not name.startswith("ECR_")
         }
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 from components.event_paths import EVENT_PATHS
 from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
+from components.manifests.server_variables import LOG_LEVELS, ProgramVariables, RateVariables
 from components.naming import MAX_CERTIFICATE_HOST
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
@@ -14,12 +15,11 @@ from components.settings.event_signature_keys import parse_key_line
 from components.settings.fields import SECRET, Group, setting
 from components.settings.shared_settings import SharedSettings
 from components.settings.token_rules import token
+from kn_common.variables import to_variables
 
 if TYPE_CHECKING:
     import pulumi
 
-LOG_LEVELS: Final = ("debug", "info", "warn", "error")
-"""Log levels of the platform's programs."""
 _DEFAULT_LOG_LEVELS: Final = {"dev": "debug", "stg": "info", "prd": "warn"}
 """Default log levels by environment."""
 
@@ -71,7 +71,6 @@ class ServiceSettings(Group):
         values.choice(*LOG_LEVELS),
         "info",
         derived=lambda environment, _: _DEFAULT_LOG_LEVELS.get(environment, "info"),
-        variable="LOG_LEVEL",
     )
     """Log level of the control plane."""
     passphrase: "pulumi.Output[str] | None" = setting(SECRET, None)
@@ -127,14 +126,14 @@ class ServiceSettings(Group):
     """
     webhook_origins: tuple[str, ...] = setting(values.origins, (), variable="WEBHOOK_ORIGINS")
     """Origins whose CloudEvents webhook handshake is accepted, such as `eventgrid.azure.net`."""
-    source_rate: int | None = setting(values.count, None, variable="SOURCE_RATE")
+    source_rate: int | None = setting(values.count, None)
     """Rate limit per event `source` and replica, in events per second.
 
     Build results do not count.
 
     Default: no limit.
     """
-    source_burst: int | None = setting(values.count, None, variable="SOURCE_BURST")
+    source_burst: int | None = setting(values.count, None)
     """Burst size of `serviceSourceRate`, in events.
 
     Default: `100`.
@@ -144,6 +143,16 @@ class ServiceSettings(Group):
     def builds_image(self) -> bool:
         """Whether the stack builds the control plane's image."""
         return self.image_build and not self.image
+
+    def variables(self) -> dict[str, str]:
+        """Return the control plane's environment variables. Some accept more values than their keys."""
+        return {
+            **super().variables(),
+            **to_variables(ProgramVariables, log_level=self.log_level),
+            **to_variables(
+                RateVariables, source_rate=self.source_rate or "", source_burst=self.source_burst or ""
+            ),
+        }
 
     def applied(self, capacity: Capacity) -> Capacity:
         """Return the environment's capacity with these settings applied."""

@@ -14,12 +14,13 @@ import pulumi
 from pulumi.runtime.config import CONFIG, is_config_secret
 
 from components import naming
-from components.engines import EMBEDDED, ENGINES
+from components.engines import EMBEDDED, ENGINE_VARIABLE, ENGINES
 from components.manifests import stores
 from components.manifests.capacity import Capacity
 from components.manifests.external_secrets import REGISTRY, STORAGE
 from components.manifests.image_mirror import mirrored
 from components.manifests.mesh import MESHES, Mesh
+from components.naming import ENVIRONMENTS
 from components.settings import values
 from components.settings.approval_rules import GateSettings
 from components.settings.aws import AccessSettings, AwsSettings
@@ -33,8 +34,7 @@ from components.settings.cluster import (
 )
 from components.settings.delivery import DeliverySettings
 from components.settings.drift import DriftSettings
-from components.settings.environment_defaults import ENVIRONMENTS
-from components.settings.fields import SECRET, SETTING, BadLine, Group, Setting, camel, setting
+from components.settings.fields import SECRET, BadLine, Group, camel, setting
 from components.settings.functions import FunctionSettings
 from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
@@ -48,6 +48,7 @@ from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
 from components.settings.tenants import TenantSettings
+from kn_common.variables import SETTING, Setting, to_variables
 
 
 class SettingsError(pulumi.RunError, ValueError):
@@ -122,7 +123,7 @@ class PlatformSettings(Group):
 
     Two environments of the same kind in one cluster need different namespaces.
     """
-    engine: str = setting(values.choice(*ENGINES), EMBEDDED, variable="PULUMI_ENGINE")
+    engine: str = setting(values.choice(*ENGINES), EMBEDDED, variable=ENGINE_VARIABLE)
     """Engine that applies the stacks of functions.
 
     Build `serviceImage` from the Dockerfile target of the same name. The target `automation-api` adds
@@ -191,9 +192,9 @@ class PlatformSettings(Group):
         for name in GROUPS:
             result |= getattr(self, name).variables()
         if not self.runs_registry:
-            result["REGISTRY_UNUSED_IMAGE_MINUTES"] = ""
-        rate = str(self.drift.rate(self.engine))
-        return {**result, "AWS_REGION": self.storage_region, "DRIFT_CHECKS_PER_MINUTE": rate}
+            result |= to_variables(RegistrySettings, unused_image_minutes="")
+        result |= to_variables(StorageSettings, region=self.storage_region)
+        return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))
 
     @property
     def registry_address(self) -> str:

@@ -14,9 +14,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from automation.errors import DependencyUnavailable
+from components.manifests.server_variables import SignatureSettings
 from components.settings.event_signature_keys import KeyLine, parse_key_line
 from service.auth.secret_files import SecretLines
-from service.config.http_settings import SignatureSettings
 from service.http.errors import InvalidSignature
 
 ID: Final = "webhook-id"

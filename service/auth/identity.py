@@ -17,7 +17,9 @@ from joserfc.jws import JWSRegistry
 
 from automation.errors import DependencyUnavailable
 from components.settings.identity import EVERYBODY
+from components.settings.identity import IdentitySettings as IdentityOptions
 from components.settings.token_rules import TENANT_ALLOWED, is_tenant
+from kn_common.variables import variable_name
 from service.auth.tokens import RIGHTS, Holder
 from service.config.http_settings import IdentitySettings
 from service.http.errors import NotIdentified
@@ -168,7 +170,7 @@ def holder_from_claims(
     ]
     name = email or claims["sub"]
     if not grants:
-        variable = "IDENTITY_TENANT_RIGHTS" if tenant else "IDENTITY_RIGHTS"
+        variable = variable_name(IdentityOptions, "tenant_rights" if tenant else "rights")
         raise NotIdentified(
             f"{name} has no permissions: {variable} lists neither the email address nor any group of "
             "this user"

@@ -60,14 +60,6 @@ class Rate:
 
 UNLIMITED: Final = Rate(0, 1)
 
-DEFAULT_RATES: Final = {
-    "BUILD": Rate(50, 100),
-    "THIRD_PARTY_BUILD": Rate(10, 20),
-    "SOURCE": Rate(0, 100),
-    "READ": Rate(50, 100),
-}
-"""Default rates, by variable name without `_RATE` and `_BURST`."""
-
 
 class RateLimited(Saturated):
     """A rate limit was exceeded. `retry_after` is the wait in seconds, and `limit` names the limit."""

@@ -15,6 +15,7 @@ from automation.adapters.registry_client import Repository
 from automation.adapters.registry_credentials import create_repository_client
 from components.manifests import aws_regions
 from components.manifests.registry_proxy import HOST, PORT, ProxyRules
+from kn_common.job_variables import ECR_REGION, INSECURE_REGISTRY
 from service.registry_proxy.access import BuildAccess
 from service.registry_proxy.app import create_app
 
@@ -25,10 +26,10 @@ def connect(
     """Return a repository's client. Only ECR gets a token, and only the listed hosts plain HTTP."""
     host = repository.partition("/")[0]
     ecr = aws_regions.cloud_from_registry_host(host)
-    credentials = {"DOCKER_CONFIG": environ.get("DOCKER_CONFIG", ""), "ECR_REGION": ecr.region if ecr else ""}
+    credentials = {"DOCKER_CONFIG": environ.get("DOCKER_CONFIG", ""), ECR_REGION: ecr.region if ecr else ""}
     options = {
         **(credentials if has_credentials else {}),
-        **({"INSECURE_REGISTRY": "true"} if host in rules.insecure_hosts else {}),
+        **({INSECURE_REGISTRY: "true"} if host in rules.insecure_hosts else {}),
     }
     return create_repository_client(repository, options)
 

@@ -5,11 +5,11 @@ import re
 import pytest
 
 from components.broker import Broker, BrokerArgs
+from components.manifests.amqp_variables import MAX_STORE_RETRY_SECONDS
 from components.manifests.function import START_EVENT
 from components.settings import EVENT_TYPES
 from service.config.settings import read as read_service
 from service.consumer.settings import read as read_consumer
-from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
 from service.dead_letters.settings import read as read_sink
 from tests.components.manifest_assertions import RESTRICTED, labels, secret_at, that, variables
 from tests.components.pulumi_mocks import declare, environment, environment_with, is_secret

@@ -5,8 +5,8 @@ from pathlib import Path
 
 from automation.errors import InvalidEvent
 from automation.events.parser import parse
+from components.manifests.server_variables import SignatureSettings
 from service.auth.event_signatures import Signatures
-from service.config.http_settings import SignatureSettings
 from service.http.cloudevents import decode, decode_batch, is_batch
 from service.http.errors import InvalidSignature
 

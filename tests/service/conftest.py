@@ -13,10 +13,10 @@ import pytest
 from automation.events.model import Reply
 from automation.invocations.process_exits import ProcessExits
 from automation.updates.event_queues import Stats
+from components.manifests.server_variables import SignatureSettings
 from kn_lambda.main import main
 from service import logs
 from service.app import create_app
-from service.config.http_settings import SignatureSettings
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_helpers import browser_of, signed_in
 from tests.service.dead_letter_helpers import running_dead_letter_service

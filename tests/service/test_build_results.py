@@ -12,11 +12,11 @@ from automation.functions.state import BuildStatus
 from automation.ports import BuildObjects
 from components.manifests import kaniko
 from components.settings.tenants import TenantSettings
+from kn_common.monitor_variables import Build
 from monitor import credential
 from monitor.events import build_message
 from monitor.failures import Diagnosis, Reason
 from monitor.pod_status import Verdict
-from monitor.settings import Build
 from service.app import create_app
 from tests.automation.conftest import CODE
 from tests.automation.factories import DIGEST

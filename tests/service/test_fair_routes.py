@@ -18,7 +18,8 @@ from automation.builds.logs import MAX_FOLLOWERS
 from automation.concurrency import requesters
 from automation.concurrency.threads import FairExecutor, FairSemaphore
 from automation.errors import DependencyUnavailable
-from service.http.rate_limits import DEFAULT_RATES
+from components.manifests.server_variables import RateVariables
+from service.http.rate_limits import Rate
 from service.http.request_context import create_request_context
 from service.http.throttle import MAX_TENANT_REQUESTS, Throttle
 from service.rest.environment import EnvironmentStatus
@@ -49,13 +50,14 @@ ROUTES = sorted(
     key=lambda policy: ("GET", "HEAD", "PUT", "POST", "DELETE").index(policy.method),
 )
 """The routes that a tenant's token can use. Those that destroy objects come last."""
-FLOOD = DEFAULT_RATES["READ"].burst + 10
+READ_RATE = Rate(RateVariables.read_rate, RateVariables.read_burst)
+FLOOD = READ_RATE.burst + 10
 IS_BUSY_TENANT = contextvars.ContextVar("is_busy_tenant", default=False)
 
 
 @pytest.fixture
 async def world(tmp_path):
-    async with two_tenants(tmp_path, read_rate=DEFAULT_RATES["READ"]) as world:
+    async with two_tenants(tmp_path, read_rate=READ_RATE) as world:
         world.write_tokens(*(line.replace("rights=", "rights=tokens,") for line in TOKEN_FILE))
         yield world
 

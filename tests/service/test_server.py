@@ -16,9 +16,10 @@ import httpx
 import pytest
 import uvloop
 
+from components.manifests.server_variables import TlsSettings
 from kn_common.ports import reserve_port
 from service import __main__ as program
-from service.config.http_settings import TlsSettings, read_http
+from service.config.http_settings import read_http
 from service.config.variables import Variables
 from service.servers.server import (
     _KEEP_ALIVE_SECONDS,

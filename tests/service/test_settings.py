@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from automation.events.configuration import FailureLimit
+from components.manifests import variable_formats as variables
 from components.settings import identity
 from service.auth import tokens
-from service.config import variables
 from service.config.http_settings import IdentitySettings
 from service.config.settings import read
 from service.config.variables import SettingsError

@@ -10,13 +10,13 @@ import pytest
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.invocations.subscribers import Subscribers, Subscription
+from components.manifests.server_variables import SignatureSettings
 from components.settings.event_signature_keys import parse_key_line, signature_key
 from components.settings.fields import BadLine
 from components.settings.identity import tenant_problem
 from components.settings.token_rules import token
 from service.auth.sessions import Sessions
 from service.auth.tokens import RIGHTS, Holder, Tokens
-from service.config.http_settings import SignatureSettings
 from tests.service.clients import Client
 from tests.service.messages import DELETE, KEY, START, TYPE_PREFIX, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_harness import bearer

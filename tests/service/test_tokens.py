@@ -15,10 +15,10 @@ from starlette.responses import Response, StreamingResponse
 from automation.durable.capability_keys import redact_keys
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
+from components.manifests.server_variables import SignatureSettings
 from service import VERSION, openapi
 from service.auth.sessions import COOKIE, Sessions
 from service.auth.tokens import Tokens
-from service.config.http_settings import SignatureSettings
 from service.http import request_context
 from service.http.cloudevents import serialize_message
 from service.http.rate_limits import FairRate, Rate

@@ -9,7 +9,9 @@ from typing import Final
 from urllib.parse import quote
 
 from components.manifests.containers import from_field, literal, variables
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.metadata import Manifest
+from kn_common.variables import to_variables
 
 GRPC_PORT: Final = 4317
 HTTP_PORT: Final = 4318
@@ -74,7 +76,11 @@ def control_plane_tracing_variables(endpoint: str, trace_ratio: float) -> Mappin
     """Return the control plane's variables for its functions' traces."""
     if not endpoint:
         return {}
-    return {"FUNCTION_OTLP_ENDPOINT": over_http(endpoint), "FUNCTION_TRACE_RATIO": f"{trace_ratio:g}"}
+    return to_variables(
+        ControlPlaneVariables,
+        function_otlp_endpoint=over_http(endpoint),
+        function_trace_ratio=f"{trace_ratio:g}",
+    )
 
 
 def over_http(endpoint: str) -> str:

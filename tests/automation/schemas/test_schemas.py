@@ -11,10 +11,10 @@ from automation import schemas
 from automation.events.types import TYPES
 from automation.source.languages import LANGUAGES, RUNTIMES
 from components.manifests.function_variables import RESERVED
+from kn_common.monitor_variables import Build
 from monitor.events import build_message
 from monitor.failures import Diagnosis, Reason
 from monitor.pod_status import Verdict
-from monitor.settings import Build
 from tests.automation.factories import DIGEST, NOW
 from tests.automation.tables import cases
 

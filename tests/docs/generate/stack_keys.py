@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from components.manifests.flux import FluxResource
+from components.naming import ENVIRONMENTS
 from components.platform import Platform
 from components.settings import values
-from components.settings.environment_defaults import CAPACITIES, ENVIRONMENTS
+from components.settings.environment_defaults import CAPACITIES
 from components.settings.stack_configuration import GROUPS, KEYS, Key, PlatformSettings
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "stack-keys.md"
