@@ -11,8 +11,9 @@ import re
 import time
 import uuid
 from collections import Counter
-from collections.abc import Awaitable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -25,6 +26,7 @@ from components.manifests.function import START_EVENT, start_source
 FACTOR: Final = 3
 BACKLOG_BYTES: Final = 2 * 2**20
 """A backlog of the default size would take minutes to fill."""
+_ROUNDS: Final = 3
 _CONNECTIONS: Final = 128
 _STALLED_SECONDS: Final = 30
 """If no event runs for this long, the remaining ones count as lost."""
@@ -96,11 +98,22 @@ class _Run:
 async def measure_overload(
     sender: Sender, target: Target, function: str, data: Mapping[str, Any], *, senders: int, seconds: float
 ) -> Measured:
+    """Return the round with the median ratio, and the events that were lost in any round."""
+    create_run = partial(_Run, sender, target.urls[0], function, data)
+    await create_run().send(1, senders)
+    rounds = [await _measure_round(create_run, target, senders, seconds) for _ in range(_ROUNDS)]
+    return sorted(rounds, key=lambda figures: figures["to_peak"])[_ROUNDS // 2] | {
+        "lost_events": sum(figures["lost_events"] for figures in rounds),
+        "rounds": [figures["to_peak"] for figures in rounds],
+    }
+
+
+async def _measure_round(
+    create_run: Callable[[], _Run], target: Target, senders: int, seconds: float
+) -> Measured:
     """Measure a function's peak rate, and then its rate while events arrive FACTOR times as fast."""
-    url = target.urls[0]
-    await _Run(sender, url, function, data).send(1, senders)
-    peak, peak_cores = await _count_cores(target, _Run(sender, url, function, data).send(seconds, senders))
-    overload = _Run(sender, url, function, data)
+    peak, peak_cores = await _count_cores(target, create_run().send(seconds, senders))
+    overload = create_run()
     completed, cores = await _count_cores(target, overload.send(seconds, _CONNECTIONS, FACTOR * peak))
     return {
         "to_peak": round(completed / peak, 2),

@@ -13,13 +13,18 @@ from pamqp import commands, heartbeat
 
 from automation.consumer import amqp_frames as frames
 from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked
+from automation.consumer.backlogs import Backlog
 from automation.consumer.config import DispatcherConfig
+from automation.consumer.delivery import Deliveries
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpResponse
+from automation.consumer.intake import Intake
+from automation.consumer.messages import event_attributes
+from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.dead_letters.rabbitmq_connections import Server
-from tests.automation.consumer.test_consumer import ROUTES, message, process
+from tests.automation.consumer.test_consumer import ROUTES, create_replica, message, process
 from tests.tinyserver import Response, TinyServer
 
 pytestmark = pytest.mark.virtual_clock
@@ -207,3 +212,36 @@ async def test_function_settings_expire(first_response, seconds, concurrency, re
 
     assert settings.concurrency == concurrency
     assert http.request.await_count == reads
+
+
+@pytest.mark.parametrize(
+    ("events_per_second", "free_after_seconds", "outcome", "seconds"),
+    [
+        pytest.param(100, 1, "deliver", 1, id="fast"),
+        pytest.param(100, 10, "dead_letter", 3, id="no longer fast"),
+        pytest.param(99, 1, "dead_letter", 0, id="slow"),
+    ],
+)
+async def test_event_of_a_full_backlog_waits_only_for_a_fast_subscriber(
+    events_per_second, free_after_seconds, outcome, seconds
+):
+    replica, tasks = create_replica(replace(ROUTES, service_types=frozenset()), Mock()), MessageTasks()
+    deliveries = Deliveries(replica)
+    deliveries.deliver, deliveries.dead_letter = AsyncMock(), AsyncMock()
+    (destination,) = replica.config.routes.destinations(event_attributes(message()))
+    target = await deliveries.resolve(destination)
+    replica.backlogs.replace([Backlog(subscriber=target.subscriber, is_full=True, is_overflowing=True)])
+    slots, name = deliveries.slots, target.subscriber.name
+    for _ in range(events_per_second):
+        slots.try_acquire(name, target.limit)
+        slots.release(name)
+    while slots.try_acquire(name, target.limit):
+        pass
+    asyncio.get_running_loop().call_later(free_after_seconds, slots.release, name)
+    started_at = time.monotonic()
+
+    Intake(replica, deliveries, tasks).start(Received(Mock(closed=asyncio.Future()), "events", 7, message()))
+    await asyncio.wait(tasks.running)
+
+    assert time.monotonic() - started_at == pytest.approx(seconds, abs=0.1)
+    assert [step for step in ("deliver", "dead_letter") if getattr(deliveries, step).called] == [outcome]
