@@ -188,7 +188,7 @@ def main() -> None:
         saturating=(40, "events in flight for a peak rate"),
         backlog=(10_000, "events that wait for the slow function"),
         rounds=(5, "comparisons with the previous release"),
-        overload=(15.0, "seconds of overload"),
+        overload=(30.0, "seconds of overload"),
     )
     with tempfile.TemporaryDirectory(prefix="bench-delivery-") as name:
         home = Path(name) / "rabbitmq"

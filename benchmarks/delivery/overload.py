@@ -44,16 +44,23 @@ class _Run:
     statuses: Counter[int] = field(default_factory=Counter)
     arrivals: list[asyncio.Future[float]] = field(default_factory=list)
     """When the handler reported each accepted event."""
+    started_at: float = 0.0
+    full_at: float | None = None
+    """When the first 429 arrived."""
 
     async def send(self, seconds: float, connections: int, rate: float | None = None) -> float:
         """Send for some time, and return the completed events per second.
 
         With a rate, senders ignore `Retry-After`. Without one, each waits until its event has run.
         """
-        numbers, started = itertools.count(), time.perf_counter()
-        await asyncio.gather(*(self._repeat(numbers, started, seconds, rate) for _ in range(connections)))
-        in_time = [arrival for arrival in self.arrivals if arrival.done()]
-        return sum(arrival.result() <= started + seconds for arrival in in_time) / seconds
+        numbers, self.started_at = itertools.count(), time.perf_counter()
+        await asyncio.gather(*(self._repeat(numbers, seconds, rate) for _ in range(connections)))
+        return self.compute_rate(until=self.started_at + seconds)
+
+    def compute_rate(self, until: float) -> float:
+        """Return the completed events per second from the start to this time."""
+        completed = sum(arrival.done() and arrival.result() <= until for arrival in self.arrivals)
+        return completed / (until - self.started_at)
 
     async def count_lost(self) -> int:
         """Wait for as long as accepted events run, and return the number of the others."""
@@ -63,10 +70,8 @@ class _Run:
             _, pending = await asyncio.wait(pending, timeout=_STALLED_SECONDS)
         return len(pending)
 
-    async def _repeat(
-        self, numbers: Iterator[int], started: float, seconds: float, rate: float | None
-    ) -> None:
-        address = urlsplit(self.url)
+    async def _repeat(self, numbers: Iterator[int], seconds: float, rate: float | None) -> None:
+        address, started = urlsplit(self.url), self.started_at
         reader, writer = await asyncio.open_connection(address.hostname, address.port)
         while time.perf_counter() < started + seconds:
             if rate:
@@ -83,6 +88,8 @@ class _Run:
                 self.arrivals.append(arrival)
                 if not rate:
                     await asyncio.wait([arrival], timeout=_STALLED_SECONDS)
+            elif status == HTTPStatus.TOO_MANY_REQUESTS:
+                self.full_at = self.full_at or time.perf_counter()
         writer.close()
 
     def _encode(self, name: str) -> bytes:
@@ -112,11 +119,12 @@ async def _measure_round(
     create_run: Callable[[], _Run], target: Target, senders: int, seconds: float
 ) -> Measured:
     """Measure a function's peak rate, and then its rate while events arrive FACTOR times as fast."""
-    peak, peak_cores = await _count_cores(target, create_run().send(seconds, senders))
+    peak, peak_cores = await _count_cores(target, create_run().send(seconds / 2, senders))
     overload = create_run()
     completed, cores = await _count_cores(target, overload.send(seconds, _CONNECTIONS, FACTOR * peak))
     return {
         "to_peak": round(completed / peak, 2),
+        "to_peak_until_full": overload.full_at and round(overload.compute_rate(overload.full_at) / peak, 2),
         "lost_events": await overload.count_lost(),
         "events_per_second": {
             "peak": round(peak),
