@@ -8,6 +8,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.functions import texts, time_texts
+from automation.runs import run_texts
 from components import stages
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
@@ -41,7 +42,7 @@ def status_message(run: Json) -> str:
     """Return a run's error, or what it waits for, on one line."""
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
-        return f"{texts.describe_wait(waits[0])}{more}"
+        return f"{run_texts.describe_wait(waits[0])}{more}"
     message = str(run.get("obstacle") or first_line(run["error"]["message"]))
     if message and run["kind"] == "call" and run["state"] in _RESOLUTIONS:
         return f"earlier error: {message}"
@@ -55,11 +56,11 @@ def status_message(run: Json) -> str:
 
 def summarize_invocation(run: Json) -> str:
     """Summarize an invocation on one line: its subject, error and the start of its data."""
-    data, subject = (run.get("data_preview") or "")[:_MAX_RESULT_LENGTH], texts.subject_of(run)
+    data, subject = (run.get("data_preview") or "")[:_MAX_RESULT_LENGTH], run_texts.subject_of(run)
     data = "" if data == '""' else data
     return (
         "  ".join(filter(None, (subject, status_message(run), data)))
-        or f"{texts.event_of(run)} {run['event']['id']}"
+        or f"{run_texts.event_of(run)} {run['event']['id']}"
     )
 
 
@@ -106,7 +107,7 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
     for wait in run.get("waits_for") or ():
         until = f", ends {_time_phrase(wait['until'], output)}" if wait["until"] else ""
         yield (
-            f"waiting for {sanitize(texts.describe_wait(wait))}; started "
+            f"waiting for {sanitize(run_texts.describe_wait(wait))}; started "
             f"{_time_phrase(wait['began_at'], output)}{until}"
         )
         if wait["question"]:
@@ -114,7 +115,7 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
     if run.get("obstacle"):
         yield sanitize(run["obstacle"])
     if progress := run.get("progress"):
-        yield f"progress: {sanitize(texts.format_progress(progress))}"
+        yield f"progress: {sanitize(run_texts.format_progress(progress))}"
     event = run["event"]
     yield f"event {sanitize(event['type'])} {sanitize(event['id'])} from {sanitize(event['source'])}"
     for name in ("data", "result"):
@@ -152,7 +153,7 @@ def _format_trace(trace: Json) -> Iterator[str]:
             run["attempts"],
             texts.display_term(run["state"]),
             "  ".join(
-                filter(None, (texts.trigger_of(run), run["state"] == "failed" and status_message(run)))
+                filter(None, (run_texts.trigger_of(run), run["state"] == "failed" and status_message(run)))
             ),
         )
         for run, branch in zip(runs, _draw_branches(runs), strict=True)

@@ -10,7 +10,8 @@ from automation.functions.approval_policy import (
     json_digest,
     recorded_steps,
 )
-from automation.functions.plan_model import PendingApproval, Plan
+from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_model import Plan
 
 
 def legacy_plan_id(contents: Sequence[object]) -> str:

@@ -9,7 +9,7 @@ from automation.durable.operations import (
     decode_payload,
 )
 from automation.durable.run_state import Execution
-from automation.functions import texts
+from automation.runs import run_texts
 
 WAIT_FOR_CALLBACK: Final = "WaitForCallback"
 
@@ -43,7 +43,7 @@ def _last_completion_note(run: Execution) -> str:
     operation, by = list(run.answered_by.items())[-1]
     callback = run.operations[operation]
     result = None if callback.error else decode_payload(callback.payload)
-    return f": {texts.describe_callback_response(by, result, failed=bool(callback.error))}"
+    return f": {run_texts.describe_callback_response(by, result, failed=bool(callback.error))}"
 
 
 def callback_prompt(submitter: Operation | None) -> str | None:

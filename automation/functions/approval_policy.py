@@ -14,7 +14,8 @@ from typing import Any, Final
 from automation.events.model import EventMeta, FunctionId, Reply, Sender
 from automation.functions.description import describe_configuration
 from automation.functions.duplicates import SUPERSEDED, record_handled
-from automation.functions.plan_model import Demand, PendingApproval, Plan
+from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_model import Demand, Plan
 from automation.functions.plan_summary import SummaryLine
 from automation.functions.replies import PLAN
 from automation.functions.state import BuildStatus, FunctionState, HandledEvent

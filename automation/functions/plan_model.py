@@ -1,9 +1,8 @@
-"""The data model of a plan: its steps, code changes and resource demand, and its pending approval.
+"""The data model of a plan: its steps, code changes and resource demand.
 
 A plan consists of the steps that the engine previews for the state after the event and its build.
 """
 
-import datetime
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,7 +11,6 @@ from typing import Any, Final
 
 from automation.events.job_limits import JobLimits
 from automation.events.quantities import parse_cpu, parse_memory
-from automation.functions.compat_plan_lines import summarize_plan_line
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
@@ -256,81 +254,3 @@ class CodeChange:
             "files": None if self.unknown else files,
             "unknown": self.unknown or None,
         }
-
-
-# A plan that waits for approval, as a function's record stores it.
-
-
-@dataclass(frozen=True, kw_only=True)
-class PendingApproval:
-    """An event that waits for approval because of its plan, and a summary of that plan."""
-
-    source: str
-    id: str
-    type: str
-    correlation_id: str
-    time: datetime.datetime
-    """Time of the event. An earlier event does not replace it."""
-    at: datetime.datetime
-    """When the event started to wait for approval."""
-    expires_at: datetime.datetime
-    """Time from which the event counts as rejected."""
-    rules: tuple[str, ...]
-    """Names of the rules that the plan triggers."""
-    plan_id: str
-    """ID of the plan, which is needed to approve it."""
-    base_version: str = ""
-    """Digest of the function that the plan starts from. Earlier releases stored the stack's version."""
-    outdated: bool = False
-    """Whether the function has changed since it was planned. If so, approval needs a new plan."""
-    changes: Mapping[str, int]
-    """Number of the plan's steps by operation."""
-    steps: tuple[str, ...] = ()
-    """First steps of the plan, each as `op type name`."""
-    rights_gained: tuple[str, ...] = ()
-    """The first permissions that accounts and roles would gain."""
-    by: str = ""
-    """Name of the token that the event was sent with. Empty if there is no token or it has no name."""
-    senders: tuple[str, ...] = ()
-    """Other names of the event's senders, who may not approve it either."""
-    summary: tuple[str, ...] = ()
-    """The plan's summary lines. Empty if an older version recorded it."""
-
-    def as_json(self) -> dict[str, object]:
-        """Return the user-facing fields. Times are RFC 3339 in UTC."""
-        return {
-            "plan_id": self.plan_id,
-            "event_id": self.id,
-            "source": self.source,
-            "type": self.type,
-            "parked_by": self.by or None,
-            "gates": list(self.rules),
-            "outdated": self.outdated,
-            "parked_at": self.at.astimezone(datetime.UTC).isoformat(),
-            "expires_at": self.expires_at.astimezone(datetime.UTC).isoformat(),
-            "changes": dict(self.changes),
-            "steps": list(self.steps),
-            "rights_gained": list(self.rights_gained),
-            "summary": list(map(summarize_plan_line, self.summary)),
-            "approve": self.approval_instructions,
-        }
-
-    @property
-    def superseded_note(self) -> str:
-        """A note for the sender of the event that supersedes this one."""
-        author = f" by {self.by}" if self.by else ""
-        return (
-            f"this supersedes a change{author} that was pending approval ({self.plan_id}); resubmit that "
-            "change if it is still needed"
-        )
-
-    @property
-    def approval_instructions(self) -> str:
-        """Instructions for approving the plan."""
-        event = f"resend event {self.id} from {self.source}"
-        if self.outdated:
-            return (
-                f"{event} and approve the plan in the response, because the function has changed "
-                "since the original plan"
-            )
-        return f"{event} with planid {self.plan_id}"

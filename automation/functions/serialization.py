@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar, cast, get_args, get_origin, get_type_hin
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
 from automation.functions import compat
-from automation.functions.plan_model import PendingApproval
+from automation.functions.pending_approval import PendingApproval
 from automation.functions.spec import Spec
 from automation.functions.state import STORED_AS, FunctionState
 

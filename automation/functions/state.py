@@ -20,7 +20,7 @@ from automation.events.model import Commit, EventMeta, FunctionId, Priority
 from automation.events.outbox_events import OutboxEvent
 from automation.events.scan_policy import Exposure, Scan
 from automation.functions.drift import Drift
-from automation.functions.plan_model import PendingApproval
+from automation.functions.pending_approval import PendingApproval
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.spec import EMPTY_SPEC, Spec
 from components.manifests.invocation_records import RecordSupport

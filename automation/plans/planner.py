@@ -4,19 +4,15 @@ An event whose plan triggers a gate waits for approval. The same event with that
 """
 
 import datetime
-import difflib
-import hashlib
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import IO, Final
 
-from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.open_runs import OpenRuns
-from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
+from automation.errors import ApprovalDenied, PlanOutdated
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -32,17 +28,14 @@ from automation.events.model import (
 from automation.function_stacks import records
 from automation.functions import access, approval_policy, replay_tests, replies
 from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions.build_forecast import after_build
 from automation.functions.commands import ApplyStack, SendReply
 from automation.functions.description import describe_rollout
 from automation.functions.inputs import EventInput
+from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_model import (
-    CHANGED,
-    NEW,
-    REMOVED,
     CodeChange,
     Demand,
-    FileChange,
-    PendingApproval,
     Plan,
     Step,
     service_demand,
@@ -51,10 +44,11 @@ from automation.functions.plan_permissions import Permission
 from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import Deployment, FunctionState
-from automation.functions.state_machine import after_build, decide
+from automation.functions.state import FunctionState
+from automation.functions.state_machine import decide
 from automation.invocations.job_runs import max_concurrent_jobs
 from automation.plans.approval_gate_tracker import ApprovalGates
+from automation.plans.code_changes import compare_code
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, SourceStore
 from automation.quotas.enforcement import Usage
@@ -62,77 +56,7 @@ from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
 from components.settings.tenant_quotas import Quota
-from kn_common import textfiles
 from kn_common.system import System
-
-# Compares the function's files in two build contexts.
-
-_MAX_FILE_BYTES: Final = 512 * 1024
-_MAX_FILE_LINES: Final = 10_000
-"""Larger files are not compared by line, because that could take minutes."""
-_MAX_TOTAL_BYTES: Final = 4 * 1024 * 1024
-"""Maximum size of one context's text that is held in memory."""
-
-
-@dataclass(frozen=True)
-class FileContent:
-    """Content of one file."""
-
-    digest: str
-    """Digest of the bytes and the executable bit."""
-    text: str | None
-    """None if the file is binary or too large."""
-
-
-def read_files(context: IO[bytes], handler: str) -> dict[str, FileContent]:
-    """Return the function's files in a build context, by path.
-
-    The context must be at its start, and is rewound afterwards. `handler` is the build's. Raises
-    DependencyUnavailable.
-    """
-    by_path: dict[str, FileContent] = {}
-    executable: set[str] = set()
-    budget = _MAX_TOTAL_BYTES
-    with build_context.open_source_files(context, handler, executable) as files:
-        for path, size, chunks in files:
-            digest, data = hashlib.sha256(), bytearray()
-            keeps_text = size <= min(budget, _MAX_FILE_BYTES)
-            for chunk in chunks:
-                digest.update(chunk)
-                data += chunk if keeps_text else b""
-            budget -= len(data)
-            mode = "x" if path in executable else ""
-            by_path[path] = FileContent(
-                digest.hexdigest() + mode, _decode_text(bytes(data), path) if keeps_text else None
-            )
-    context.seek(0)
-    return by_path
-
-
-def diff_files(before: Mapping[str, FileContent], after: Mapping[str, FileContent]) -> tuple[FileChange, ...]:
-    """Return the files that differ, sorted by path."""
-    return tuple(
-        _diff_file(path, before.get(path), after.get(path))
-        for path in sorted({*before, *after})
-        if before.get(path) != after.get(path)
-    )
-
-
-def _diff_file(path: str, old: FileContent | None, new: FileContent | None) -> FileChange:
-    texts = [content.text if content else "" for content in (old, new)]
-    lines = None
-    if None not in texts:
-        before, after = ((text or "").splitlines() for text in texts)
-        if max(len(before), len(after)) <= _MAX_FILE_LINES:
-            lines = tuple(difflib.unified_diff(before, after, lineterm=""))[2:]
-    return FileChange(path=path, change=NEW if not old else CHANGED if new else REMOVED, lines=lines)
-
-
-def _decode_text(data: bytes, path: str) -> str | None:
-    try:
-        return textfiles.decode(data, path)
-    except textfiles.UnreadableText:
-        return None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -313,7 +237,7 @@ class PlannedEvent:
     @cached_property
     def code(self) -> CodeChange | None:
         """The code changes relative to the running revision, or None if there are none."""
-        return _code_change(
+        return compare_code(
             self.before, self.final_state, self.context, self.planner.store, self.planner.settings
         )
 
@@ -483,38 +407,3 @@ def _current_demand(before: FunctionState, settings: AutomationSettings) -> Dema
     if before.deployment is None:
         return None
     return service_demand(manifests.knative_service(function_args(before, before.deployment, settings)))
-
-
-def _code_change(
-    before: FunctionState,
-    after: FunctionState,
-    prepared: PreparedContext | None,
-    store: SourceStore,
-    settings: AutomationSettings,
-) -> CodeChange | None:
-    """Return the differences between the code of two states.
-
-    Returns None if both run the same code, or if the second state runs no code or a prebuilt image.
-    `prepared` is the build that leads to the second state, if any.
-    """
-    old, new = before.deployment, after.deployment
-    if new is None or not new.content_hash or (old and old.content_hash == new.content_hash):
-        return None
-    since = old.number if old else 0
-    if old and not old.content_hash:
-        return CodeChange(since=since, unknown=f"revision {since} runs a prebuilt image")
-
-    def read(deployment: Deployment) -> dict[str, FileContent]:
-        if prepared and prepared.build.content_hash == deployment.content_hash:
-            return read_files(prepared.archive, deployment.handler)
-        try:
-            code = revision_code.read_code(store, settings, after.function, deployment.content_hash)
-        except SourceNotFound:
-            raise SourceNotFound(f"the code of revision {deployment.number} is no longer stored") from None
-        with revision_code.spool_to_file(code) as context:
-            return read_files(context, deployment.handler)
-
-    try:
-        return CodeChange(since=since, files=diff_files(read(old) if old else {}, read(new)))
-    except PlatformError as error:
-        return CodeChange(since=since, unknown=error.message)

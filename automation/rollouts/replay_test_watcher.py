@@ -21,12 +21,12 @@ from automation.functions.inputs import ReplayTestEnded
 from automation.functions.program import history_settings_of, replay_test_job_name
 from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
 from automation.functions.state import FunctionState
-from automation.functions.texts import subject_of
 from automation.invocations.job_queue import JobCluster
 from automation.periodic.periodic_tasks import Isolated
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.invocation_records import InvocationRecord, select_samples
-from automation.runs.record import user_frames
+from automation.runs.run_texts import subject_of
+from automation.runs.stack_frames import user_frames
 from automation.settings import AutomationSettings
 from components.manifests import replay_test as manifests
 from components.manifests.replay_test import CALLER, GUARD, NEW, OLD

@@ -22,8 +22,8 @@ from automation.runs.record import (
     SUCCEEDED,
     Entry,
     TriggeringEvent,
-    user_frames,
 )
+from automation.runs.stack_frames import user_frames
 
 MAX_SIMILAR_FAILURES: Final = 3
 """Failures with the same error type and location that are recorded at a time."""

@@ -12,7 +12,7 @@ from typing import Final
 
 from automation.events.model import FunctionId
 from automation.functions import serialization
-from automation.functions.plan_model import PendingApproval
+from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_summary import SummaryLine
 from automation.ports import ObjectStore
 from components import naming

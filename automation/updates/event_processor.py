@@ -46,6 +46,7 @@ from automation.functions import (
     rollouts,
     state_machine,
 )
+from automation.functions.build_forecast import with_build_completed
 from automation.functions.commands import (
     ApplyStack,
     Command,
@@ -71,7 +72,6 @@ from automation.functions.program import (
 )
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
-from automation.functions.state_machine import with_build_completed
 from automation.outbox.outbox import Outbox
 from automation.plans import planner
 from automation.ports import (

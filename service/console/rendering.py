@@ -15,6 +15,7 @@ from jinja2.runtime import Context
 
 from automation.dead_letters import display as letter_texts
 from automation.functions import failure_groups, remedies, texts
+from automation.runs import run_texts
 from components import stages
 from service.console import diff_lines, graphs, run_steps, times
 from service.console.command_lines import format_command
@@ -119,10 +120,10 @@ _ENVIRONMENT.filters.update(
     when=times.past_time_element,
     age=times.past_time_element,
     ahead=times.future_time_element,
-    awaited=texts.describe_wait,
-    far=texts.format_progress,
+    awaited=run_texts.describe_wait,
+    far=run_texts.format_progress,
     span=times.format_long_duration,
-    run_trigger=texts.trigger_of,
+    run_trigger=run_texts.trigger_of,
     took=run_steps.format_step_duration,
     clock=times.format_time_of_day,
     duration=times.duration,
@@ -146,12 +147,12 @@ _ENVIRONMENT.filters.update(
     quoted=shlex.quote,
     tuple=tuple,
     numbered=diff_lines.number_lines,
-    run_title=texts.title_of,
-    run_event=texts.event_of,
+    run_title=run_texts.title_of,
+    run_event=run_texts.event_of,
     run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.globals.update(
-    answer=texts.describe_callback_response,
+    answer=run_texts.describe_callback_response,
     asset=asset_url,
     chart_of_hours=graphs.hourly_sparkline,
     count=graphs.format_count,

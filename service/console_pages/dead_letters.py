@@ -22,8 +22,8 @@ from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.dead_letters.views import CAUSES
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
-from automation.functions.texts import with_subject
 from automation.runs.record import CALL, FAILED
+from automation.runs.run_texts import with_subject
 from automation.runs.store import MAX_LIMIT, Query
 from service.auth.data_access import DataAccess
 from service.auth.sessions import SCHEME

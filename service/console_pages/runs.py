@@ -18,7 +18,6 @@ from automation.durable.run_steps import awaited_callback
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import group_failures, location_of, message_of
-from automation.functions.texts import with_subject
 from automation.logs.lines import NON_ERROR_LEVELS
 from automation.runs.invocation_history import MAX_LISTED_FUNCTIONS
 from automation.runs.record import (
@@ -32,6 +31,7 @@ from automation.runs.record import (
     Run,
     milliseconds,
 )
+from automation.runs.run_texts import with_subject
 from automation.runs.store import MAX_LIMIT, Query
 from service.auth.data_access import DataAccess
 from service.clients.dead_letter_client import find_dead_letter

@@ -17,7 +17,7 @@ from automation.events.function_ids import TENANT_ID
 from automation.events.model import Event, FunctionId, Reply, Sender
 from automation.events.string_formats import PLAN_ID, Syntax
 from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutcome
-from automation.functions.plan_model import PendingApproval
+from automation.functions.pending_approval import PendingApproval
 from automation.plans.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
 from automation.secrets.secret_changes import SecretChange, Status
 from automation.updates.secret_rotation import restart_event

@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.functions.texts import title_of
+from automation.runs.run_texts import title_of
 from tests.automation.functions.test_status import run
 
 

@@ -5,10 +5,11 @@ from dataclasses import replace
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
+from automation.functions.build_forecast import after_build
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.inputs import EventInput, ImageScanned
 from automation.functions.state import BuildStatus
-from automation.functions.state_machine import after_build, decide
+from automation.functions.state_machine import decide
 from automation.settings import BuildLimits
 from components.settings.scan import ScanSettings
 from tests.automation import factories

@@ -1,6 +1,6 @@
 """Tenant-controlled text in pod statuses and in records of earlier versions."""
 
-from automation.functions.plan_model import PendingApproval
+from automation.functions.pending_approval import PendingApproval
 from automation.functions.pod_status import process_exits
 from components.manifests.function import CONTAINER
 from tests.automation.factories import NOW

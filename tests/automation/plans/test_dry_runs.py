@@ -7,7 +7,7 @@ import pytest
 from automation.errors import PlanOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Schedule
 from automation.events.model import Notice
-from automation.plans.planner import diff_files, read_files
+from automation.plans.code_changes import diff_files, read_files
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.factories import approving, dry

@@ -20,8 +20,8 @@ from automation.runs.record import (
     Entry,
     TriggeringEvent,
     fold,
-    user_frames,
 )
+from automation.runs.stack_frames import user_frames
 from automation.runs.store import Query, RunStore
 from tests.automation.factories import FUNCTION, at
 from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged

@@ -1,0 +1,77 @@
+"""Titles of runs and descriptions of their progress, shared by the CLI and the console."""
+
+import datetime
+from collections.abc import Mapping
+from typing import Any, Final
+
+from automation.functions.texts import invocation_kind
+
+_TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
+"""Fields of an event's data that identify its subject."""
+_AWAITED: Final = {
+    "callback": "a callback",
+    "wait": "a timer",
+    "condition": "a condition",
+    "step": "a retry",
+    "invoke": "a function",
+}
+
+
+def subject_of(run: Mapping[str, Any]) -> str:
+    """Return the subject of a run's event, unless it only names the function."""
+    subject = str(run["event"]["subject"] or "")
+    return "" if subject.removeprefix(f"{run['third_party_id']}/") == run["parser_id"] else subject
+
+
+def title_of(run: Mapping[str, Any], data: Any = None) -> str:
+    """Return a run's title: its event's subject, an ID in its data, or the event kind and time."""
+    if subject := subject_of(run):
+        return subject
+    for name in _TITLE_FIELDS if isinstance(data, Mapping) else ():
+        if type(value := data.get(name)) in (str, int) and value != "":
+            noun = event_of(run) if name == "id" else "order"
+            return str(value) if str(value).startswith(noun) else f"{noun} {value}"
+    started_at = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
+    return f"{event_of(run)} at {started_at:%H:%M:%S} UTC"
+
+
+def event_of(run: Mapping[str, Any]) -> str:
+    """Return the kind of a run's event for display."""
+    kind = invocation_kind(run["event"]["type"])
+    return {"": "request", "job.start": "Job"}.get(kind, kind)
+
+
+def trigger_of(run: Mapping[str, Any]) -> str:
+    """Return what started a run: the kind of its event, and the event's subject if it has one."""
+    kind, subject = event_of(run), subject_of(run)
+    # A generic kind adds nothing to a subject such as `POST /orders 200`.
+    return subject if subject and kind in ("invocation", "request") else f"{kind} {subject}".rstrip()
+
+
+def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return a run with the subject of its dead letter, because function logs have none."""
+    subject = run["event"]["subject"] or ((letter or {}).get("call") or {}).get("subject")
+    return {**run, "event": {**run["event"], "subject": subject}}
+
+
+def format_progress(report: Mapping[str, Any]) -> str:
+    """Format a Job's logged progress, such as `page 3, 30%`. The value is a fraction or a string."""
+    value, message = report["value"], report["message"]
+    is_fraction = isinstance(value, int | float) and 0 <= value <= 1
+    return f"{message}, {f'{value:.0%}' if is_fraction else value}"
+
+
+def describe_callback_response(by: str | None, result: Any, *, failed: bool = False) -> str:
+    """Describe who completed a durable run's callback, and how: `Vera responded no`."""
+    if isinstance(result, bool) and not failed:
+        return f"{by or 'Someone'} responded {('yes' if result else 'no')}"
+    return f"{by or 'Someone'} responded{(' with an error' if failed else '')}"
+
+
+def describe_wait(step: Mapping[str, Any]) -> str:
+    """Describe what a durable run's step waits for, such as `a callback: approval`."""
+    if step["type"] == "handler":
+        times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"
+        return f"its handler, which failed {times}"
+    label = _AWAITED.get(step["type"], step["type"])
+    return f"{label}: {step['name']}" if step["name"] else label
