@@ -5,6 +5,7 @@
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
 - Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
+- The JSON that the control plane, the console and the CLI share: `api_types`.
 - Tenants: `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
 - Maintenance: `background` and `periodic`. Earlier releases: `compat`.
 

@@ -7,9 +7,10 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from automation.adapters.kubernetes.task_cursor import DRIFT
+from automation.api_types.functions import FunctionJson
 from automation.background.drift_checker import DriftChecker
 from automation.background.health_monitor import HealthMonitor
 from automation.background.log_collector import FunctionLogCollector
@@ -373,7 +374,7 @@ class Automation:
         self.periodic_tasks.trigger_from_thread(ROLLOUTS)
         return changed
 
-    async def check_drift(self, function: FunctionId) -> Mapping[str, Any] | None:
+    async def check_drift(self, function: FunctionId) -> FunctionJson | None:
         """Check a function for drift, repair it if the policy allows, and return its description.
 
         Raises PlatformError.

@@ -6,8 +6,9 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.status import EnvironmentStatusJson, LaggingFunctionJson
 from automation.functions.texts import pluralize
 from engine.cli.exit_codes import CliError
 from kn_lambda.client import Service
@@ -15,8 +16,6 @@ from kn_lambda.conditions import environment_status
 from kn_lambda.errors import CommandError
 from kn_lambda.output import sanitize, summarize_names
 from kn_lambda.settings import resolve_settings
-
-Json = Mapping[str, Any]
 
 STALL_SECONDS: Final = 600
 """How long to wait without progress. The total time depends on the number of functions."""
@@ -46,12 +45,16 @@ def wait_in_context(context: str, env: Mapping[str, str], echo: Callable[[str], 
 
 
 def wait_for_functions(
-    read_status: Callable[[], Json], echo: Callable[[str], None], sleep: Callable[[float], None] = time.sleep
+    read_status: Callable[[], EnvironmentStatusJson | None],
+    echo: Callable[[str], None],
+    sleep: Callable[[float], None] = time.sleep,
 ) -> None:
     """Poll `GET /status` until no function lags. Raises CliError if some remain, and CommandError."""
     fewest, progress_at, shown = math.inf, 0, ""
     for seconds in itertools.count(0, _POLL_SECONDS):
-        lagging = read_status().get("lagging_functions", [])  # An older control plane does not report them.
+        status = read_status()
+        # An older control plane has no status, or does not report these functions.
+        lagging = status.get("lagging_functions", []) if status else []
         if lagging == []:
             break
         if lagging and len(lagging) < fewest:
@@ -66,14 +69,14 @@ def wait_for_functions(
         echo("All functions have the environment's settings")
 
 
-def _describe_progress(lagging: Sequence[Json] | None) -> str:
+def _describe_progress(lagging: Sequence[LaggingFunctionJson] | None) -> str:
     if lagging is None:
         return "Waiting for the control plane to compare the functions with the environment's settings"
     names = summarize_names([function["function"] for function in lagging])
     return f"Waiting for {pluralize(len(lagging), 'function')} to get the environment's settings: {names}"
 
 
-def _describe_remaining(lagging: Sequence[Json] | None) -> str:
+def _describe_remaining(lagging: Sequence[LaggingFunctionJson] | None) -> str:
     if lagging is None:
         return (
             "the stack is up to date, but the control plane has not compared the functions with its "

@@ -13,9 +13,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Final, Self
+from typing import Any, Final, Self, TypeVar
 from urllib.parse import quote, urlencode, urljoin, urlsplit
 
+from automation.api_types.common import ConfigurationJson, OwnedJson, PageJson
+from automation.api_types.functions import FunctionJson, FunctionListJson, FunctionSummaryJson
+from automation.api_types.plans import PendingPlanJson, PlanListJson
+from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson
 from components import stages
 from kn_lambda import ignored_input, targets
 from kn_lambda.errors import CommandError, Exit, UnreachableError
@@ -49,6 +53,10 @@ _VERSION_TIMEOUT_SECONDS: Final = 1
 _PAGE_SIZE: Final = 100
 _SETTING_FLAGS: Final = ("server", "context", "stage", "third_party")
 _CONNECTION_ERRORS: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
+
+_Document = TypeVar("_Document", bound=Mapping[str, object])
+_Owned = TypeVar("_Owned", bound=OwnedJson)
+_Page = TypeVar("_Page", bound=PageJson)
 
 
 class Service:
@@ -103,11 +111,11 @@ class Service:
             return ids_of(name)
         return {"third_party_id": qualify_tenant(self.settings.third_party, self.settings)}
 
-    def is_in_stage(self, record: Mapping[str, Any]) -> bool:
+    def is_in_stage(self, record: OwnedJson) -> bool:
         """Return whether a function, a run or a similar record belongs to the selected stage."""
         return is_in_stage(record["third_party_id"], self.settings)
 
-    def restrict_to_stage(self, records: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    def restrict_to_stage(self, records: Iterable[_Owned]) -> list[_Owned]:
         """Return the records of the stage and the `--tenant` that the user has specified, if any."""
         scope = self.settings.tenant_flag
         records = (record for record in records if stages.includes(scope, record["third_party_id"]))
@@ -125,24 +133,56 @@ class Service:
         response = self.request("GET", path, accept=(404, *absent))
         return response.json() if response.status == 200 else {}
 
-    def paginate(self, kind: str, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[dict[str, Any]]:
-        """Yield all functions or runs, in pages of at most `page_size`. Raises CommandError."""
-        for page in self.pages(kind, page_size, **query):
-            yield from page[kind]
+    def get_as(self, document_type: type[_Document], path: str, **query: object) -> _Document:
+        """Return the object at a path as one of `automation.api_types`. Raises CommandError."""
+        return self.request("GET", path, query=query).parse(document_type)
 
-    def pages(self, kind: str, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[dict[str, Any]]:
-        """Yield the pages of a list. Raises CommandError."""
+    def find_as(self, document_type: type[_Document], path: str, *absent: int) -> _Document | None:
+        """Like `get_as`, but return None for a 404 or a status in `absent`."""
+        response = self.request("GET", path, accept=(404, *absent))
+        return response.parse(document_type) if response.status == 200 else None
+
+    def get_function(self, name: str) -> FunctionJson:
+        """Return a function's description. Raises CommandError."""
+        return self.get_as(FunctionJson, function_path(name))
+
+    def find_function(self, name: str) -> FunctionJson | None:
+        """Return a function's description, or None if it is unknown. Raises CommandError."""
+        return self.find_as(FunctionJson, function_path(name))
+
+    def find_configuration(self, name: str) -> ConfigurationJson:
+        """Return a function's configuration. It is empty if the function is unknown. Raises CommandError."""
+        function = self.find_function(name)
+        return function.get("configuration", {}) if function else {}
+
+    def get_run(self, run_id: str) -> RunDetailsJson:
+        """Return the run with an ID or ID prefix. Raises CommandError."""
+        return self.get_as(RunDetailsJson, build_path("runs", run_id))
+
+    def list_functions(self, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[FunctionSummaryJson]:
+        """Yield the functions that match a query. Raises CommandError."""
+        for page in self.pages(FunctionListJson, "/functions", page_size, **query):
+            yield from page["functions"]
+
+    def list_plans(self, **query: object) -> Iterator[PendingPlanJson]:
+        """Yield the pending plans that match a query. Raises CommandError."""
+        for page in self.pages(PlanListJson, "/plans", _PAGE_SIZE, **query):
+            yield from page["plans"]
+
+    def pages(self, page_type: type[_Page], path: str, page_size: int, **query: object) -> Iterator[_Page]:
+        """Yield the pages of a list, each with at most `page_size` entries. Raises CommandError."""
         query["limit"] = max(min(page_size, _PAGE_SIZE), 1)
         while True:
-            yield (page := self.get(f"/{kind}", **query))
+            yield (page := self.get_as(page_type, path, **query))
             if not page["continue"]:
                 return
             query["continue"] = page["continue"]
 
-    def latest_runs(self, name: str = "") -> list[dict[str, Any]]:
+    def latest_runs(self, name: str = "") -> list[RunJson]:
         """Return the latest runs of one or all functions. The list is empty if runs are not recorded."""
+        query = ids_of(name) if name else {"limit": _PAGE_SIZE}
         try:
-            return list(self.get("/runs", **(ids_of(name) if name else {"limit": _PAGE_SIZE}))["runs"])
+            return list(self.get_as(RunListJson, "/runs", **query)["runs"])
         except CommandError:
             return []
 
@@ -155,8 +195,15 @@ class Service:
 
     def post(self, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
         """POST an optional JSON object and return the response's object. Raises CommandError."""
+        return self.post_as(dict[str, Any], path, body)
+
+    def post_as(
+        self, document_type: type[_Document], path: str, body: Mapping[str, Any] | None = None
+    ) -> _Document:
+        """Like `post`, but return the object as one of `automation.api_types`."""
         content = b"" if body is None else json.dumps(body).encode()
-        return self.request("POST", path, content, headers={"Content-Type": "application/json"}).json()
+        headers = {"Content-Type": "application/json"}
+        return self.request("POST", path, content, headers=headers).parse(document_type)
 
     def request(
         self,

@@ -1,39 +1,45 @@
 """Presents the status conditions that `automation.functions.status` computes."""
 
 import re
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
+from automation.api_types.functions import FunctionJson, FunctionSummaryJson
+from automation.api_types.status import ConditionJson, EnvironmentStatusJson, StatusJson
 from kn_lambda.client import Service
 from kn_lambda.command_list import ALIASES, FORMER_COMMANDS
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, sanitize
 
-Json = Mapping[str, Any]
-
 _UNKNOWN_FOLDER: Final = re.compile(r"FOLDER(?= --name (\S+))")
 """A placeholder in remedies, because the control plane cannot know where the code is."""
 
 
-def status_of(function: Json) -> Json:
+def status_of(function: FunctionJson) -> StatusJson:
     """Return a function's status. It is computed here if an older control plane sends none."""
     from automation.functions import status
 
-    result: Json = function.get("status") or status.status_of(function).as_json()
-    return result
+    return function.get("status") or status.status_of(function).as_json()
 
 
-def environment_status(service: Service) -> Json:
-    """Return the environment's status, which is empty for older control planes."""
-    return service.find("/status", 405)
+def environment_status(service: Service) -> EnvironmentStatusJson | None:
+    """Return the environment's status, or None for older control planes."""
+    return service.find_as(EnvironmentStatusJson, "/status", 405)
 
 
-def environment_conditions(service: Service) -> list[Json]:
+def environment_conditions(service: Service) -> list[ConditionJson]:
     """Return the environment's conditions. Older control planes report none."""
-    return list(environment_status(service).get("conditions", ()))
+    status = environment_status(service)
+    return list(status.get("conditions", ())) if status else []
 
 
-def remedy_commands(conditions: Iterable[Json]) -> list[str]:
+def conditions_of(function: FunctionSummaryJson) -> list[ConditionJson]:
+    """Return the conditions of a listed function. Older control planes report none."""
+    status = function.get("status")
+    return list(status.get("conditions", ())) if status else []
+
+
+def remedy_commands(conditions: Iterable[ConditionJson]) -> list[str]:
     """Return the commands that the conditions suggest, most likely first."""
     suggested = (
         use_documented_name(remedy["command"]) for condition in conditions for remedy in condition["remedies"]
@@ -59,12 +65,12 @@ def print_next_commands(suggestions: Iterable[str], output: Output) -> None:
         output.info(f"  next: kn-lambda {sanitize(command)}")
 
 
-def needing_attention(conditions: Iterable[Json]) -> list[Json]:
+def needing_attention(conditions: Iterable[ConditionJson]) -> list[ConditionJson]:
     """Return the conditions that will not resolve without user action."""
     return [condition for condition in conditions if condition["level"] != "waits"]
 
 
-def format_lines(condition: Json) -> list[str]:
+def format_lines(condition: ConditionJson) -> list[str]:
     """Return a condition's summary line, followed by the remaining lines of its cause."""
     cause = condition["cause"].strip().splitlines()
     return [condition["line"], *(cause if condition["place"] and cause[1:] else cause[1:])]

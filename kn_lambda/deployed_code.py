@@ -3,9 +3,9 @@
 import io
 import posixpath
 import tarfile
-from collections.abc import Collection, Mapping
-from typing import Any
+from collections.abc import Collection
 
+from automation.api_types.functions import FunctionJson
 from kn_lambda.client import Service, function_path
 
 
@@ -18,9 +18,9 @@ def download_archive(service: Service, name: str, revision: int) -> tarfile.TarF
         raise response.unexpected_error("an archive") from None
 
 
-def list_deployed_files(service: Service, name: str, function: Mapping[str, Any]) -> Collection[str]:
+def list_deployed_files(service: Service, name: str, function: FunctionJson | None) -> Collection[str]:
     """Return the file paths of the newest revision that became ready, relative to its folder."""
-    revisions = function.get("revisions", ())
+    revisions = function.get("revisions", ()) if function else ()
     running = next(
         (revision for revision in revisions if revision.get("ready_at") and not revision.get("failure")), None
     )

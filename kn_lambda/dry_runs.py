@@ -5,17 +5,16 @@ change. These checks use only GET requests. They mirror the preconditions of the
 and raise CommandError with the exit code that the real request would produce.
 """
 
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
-from kn_lambda.client import Service, build_path, function_path
+from automation.api_types.builds import BuildJson
+from automation.api_types.runs import RunDetailsJson, RunJson
+from kn_lambda.client import Service, build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_labels import label_functions
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize
 from kn_lambda.run_formatting import ACTIVE_STATES, RUN_CHARACTERS
-
-Json = Mapping[str, Any]
 
 UNCHANGED_NOTE: Final = "  dry run: nothing was changed"
 
@@ -47,7 +46,7 @@ def require_permission(service: Service, permission: str) -> str:
 def preview_build_cancel(service: Service, build_id: str, output: Output) -> None:
     """Print which build `build cancel` would cancel."""
     require_permission(service, "operate")
-    build = service.get(build_path("builds", build_id))
+    build = service.get_as(BuildJson, build_path("builds", build_id))
     if build["status"] in _FINISHED_BUILDS:
         raise CommandError(f"cannot cancel build {build_id}: it has already {build['status']}")
     message = f"build {build_id} of {name_of(build)} is {build['status']} and would be cancelled"
@@ -57,14 +56,15 @@ def preview_build_cancel(service: Service, build_id: str, output: Output) -> Non
 def preview_build_retry(service: Service, build_id: str, output: Output) -> None:
     """Print which build `build retry` would retry."""
     require_permission(service, "operate")
-    build = service.get(build_path("builds", build_id))
+    build = service.get_as(BuildJson, build_path("builds", build_id))
     name = name_of(build)
     if build["status"] not in _FINISHED_BUILDS:
         raise CommandError(
             f"cannot retry build {build_id}: it is {build['status']}; cancel it, or wait until it finishes"
         )
-    latest = service.find(function_path(name)).get("build") or {}
-    if latest.get("build_id") != build_id:
+    function = service.find_function(name)
+    latest = function.get("build") if function else None
+    if not latest or latest.get("build_id") != build_id:
         raise CommandError(f"cannot retry build {build_id}: only the latest build of {name} can be retried")
     print_dry_run(output, f"build {build_id} of {name} would be retried", build_id, build_id=build_id)
 
@@ -94,7 +94,7 @@ def preview_callback(service: Service, run_id: str, step: str, output: Output, *
     print_dry_run(output, message, run["id"], run_id=run["id"], step=name)
 
 
-def check_run_retry(service: Service, run_id: str, step: str) -> Json:
+def check_run_retry(service: Service, run_id: str, step: str) -> RunDetailsJson:
     """Return the run that `runs retry` would retry. Raises CommandError if it cannot be retried."""
     run = _read_run(service, run_id)
     if run["kind"] == "call":
@@ -116,7 +116,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
     """Print the pending plan that `approve` or `reject` would act on."""
     user = require_permission(service, "approve")
     prefix = f"plan-{plan_id.removeprefix('plan-')}"
-    matches = [plan for plan in service.paginate("plans") if plan["plan_id"].startswith(prefix)]
+    matches = [plan for plan in service.list_plans() if plan["plan_id"].startswith(prefix)]
     if len(matches) != 1 or len(prefix) < len("plan-") + _MIN_PLAN_PREFIX:
         raise CommandError(
             "no pending plan has this ID, or the ID prefix is ambiguous", Exit.UNKNOWN, "approve"
@@ -137,11 +137,11 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
     print_dry_run(output, message, plan["plan_id"], plan_id=plan["plan_id"])
 
 
-def _read_run(service: Service, run_id: str) -> Json:
+def _read_run(service: Service, run_id: str) -> RunDetailsJson:
     """Check that the user may change runs, and fetch the run."""
     require_permission(service, "operate")
-    return service.get(build_path("runs", run_id))
+    return service.get_run(run_id)
 
 
-def _describe_run(run: Json) -> str:
+def _describe_run(run: RunJson) -> str:
     return f"run {run['id'][:RUN_CHARACTERS]} of {name_of(run)}"

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
+from automation.api_types.common import ConfigurationJson
 from automation.source.code import Code
 from automation.source.handler_files import SCRIPTS, is_support_file
 from kn_lambda.function_folders import try_detect
@@ -43,7 +44,7 @@ def is_durable(spec: Mapping[str, Any], file: str) -> bool:
 
 
 def infer_durable_spec(
-    spec: Mapping[str, Any], file: str, current: Mapping[str, Any]
+    spec: Mapping[str, Any], file: str, current: ConfigurationJson
 ) -> tuple[dict[str, Any], str]:
     """Return the additions to a spec that omits `durable`, and a notice for the user.
 

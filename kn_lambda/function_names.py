@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from automation.api_types.common import OwnedJson
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_labels import remember_tenant
 from kn_lambda.function_yaml import MANIFESTS, read_manifest
@@ -97,7 +98,7 @@ def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
     return stages.stage_of(tenant_id) == listed_stage(settings)
 
 
-def name_of(record: Mapping[str, Any]) -> str:
+def name_of(record: OwnedJson | dict[str, Any]) -> str:
     """Return the name of the function that a build, a run or a similar record belongs to."""
     remember_tenant(record["third_party_id"])
     return f"{record['third_party_id']}/{record['parser_id']}"

@@ -3,9 +3,10 @@
 import os
 import subprocess
 from argparse import Namespace
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
+
+from automation.api_types.functions import CommitJson
 
 _TIMEOUT_SECONDS: Final = 5
 """Commit details are optional, so they must not delay a deployment for long."""
@@ -40,7 +41,7 @@ def commit_of(args: Namespace) -> dict[str, Any]:
     }
 
 
-def is_commit_missing(args: Namespace, commit: Mapping[str, Any]) -> bool:
+def is_commit_missing(args: Namespace, commit: CommitJson) -> bool:
     """Return whether another author's commit is missing from a folder's history.
 
     The user's own commits are ignored, because they may have been amended or rebased. A shallow clone cannot

@@ -3,9 +3,10 @@
 import shutil
 import textwrap
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, Final
 
+from automation.api_types.plans import ReplyJson
 from kn_lambda.client import Service, build_event
 from kn_lambda.errors import Exit
 from kn_lambda.function_labels import label_functions
@@ -19,7 +20,7 @@ _MIN_WIDTH: Final = 40
 """Minimum text width, even on a narrower terminal."""
 
 
-def send_change(service: Service, kind: str, data: Any, args: Namespace, name: str = "") -> dict[str, Any]:
+def send_change(service: Service, kind: str, data: Any, args: Namespace, name: str = "") -> ReplyJson:
     """Send a command and return its reply, or its plan with `--plan`. Raises CommandError."""
     payload = data if not args.reason else {**data, "reason": args.reason}
     cloud_event = build_event(
@@ -30,18 +31,16 @@ def send_change(service: Service, kind: str, data: Any, args: Namespace, name: s
         dryrun=args.plan or None,
         planid=args.plan_id or None,
     )
-    return service.send(cloud_event).json()
+    return service.send(cloud_event).parse(ReplyJson)
 
 
-def notes_of(reply: Mapping[str, Any]) -> list[str]:
+def notes_of(reply: ReplyJson) -> list[str]:
     """Return a reply's notes. They include the lines about events, unless a plan shows those."""
     events = () if reply["status"] in ("planned", "parked") else reply.get("events", ())
     return [sanitize(note) for note in (*(reply.get("reply") or reply).get("notes", ()), *events)]
 
 
-def print_reply(
-    reply: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None
-) -> Exit:
+def print_reply(reply: ReplyJson, output: Output, names: list[str], service: Service | None = None) -> Exit:
     """Print the reply to a change, and return the exit status."""
     for note in notes_of(reply):
         output.info(note)
@@ -73,12 +72,12 @@ def other_user_flag(service: Service | None) -> str:
     return f" --context {LOCAL if service.settings.context == REVIEWER else REVIEWER}"
 
 
-def show_plan(plan: Mapping[str, Any], output: Output) -> None:
+def show_plan(plan: ReplyJson, output: Output) -> None:
     """Print a plan. The JSON format also has each object's properties and the changed code."""
     output.result(plan, "\n".join(_format_plan(plan, output)), [str(plan["plan_id"])])
 
 
-def _format_plan(plan: Mapping[str, Any], output: Output) -> Iterator[str]:
+def _format_plan(plan: ReplyJson, output: Output) -> Iterator[str]:
     summary = plan.get("summary")
     if summary is None:  # Older control planes send no summary.
         yield label_functions(sanitize(plan["message"]))

@@ -9,7 +9,7 @@ import ssl
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, TypeVar, cast
 
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
@@ -57,6 +57,8 @@ _MAX_BACKOFF_SECONDS: Final = 2.0
 _GATEWAY_STATUSES: Final = (502, 503, 504)
 """Statuses that load balancers return while the control plane is unavailable."""
 
+_Document = TypeVar("_Document", bound=Mapping[str, object])
+
 
 @dataclass(frozen=True)
 class Response:
@@ -80,6 +82,13 @@ class Response:
             if isinstance(document, dict):
                 return document
         raise self.unexpected_error("a JSON object")
+
+    def parse(self, document_type: type[_Document]) -> _Document:
+        """Like `json`, but return the body as one of `automation.api_types`.
+
+        The body is not validated, because the control plane may be of another release.
+        """
+        return cast(_Document, self.json())
 
     def unexpected_error(self, expected: str) -> CommandError:
         """Return the error for a response that lacks something the control plane always sends."""

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionSummaryJson
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError
 from kn_lambda.function_names import name_of
@@ -156,9 +157,9 @@ def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
             pool.shutdown(cancel_futures=True)
 
 
-def all_functions(service: Service) -> Iterator[dict[str, Any]]:
+def all_functions(service: Service) -> Iterator[FunctionSummaryJson]:
     """Yield all functions that are not deleted."""
-    return (function for function in service.paginate("functions") if function["phase"] != "deleted")
+    return (function for function in service.list_functions() if function["phase"] != "deleted")
 
 
 def _path(name: str) -> str:

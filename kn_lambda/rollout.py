@@ -2,9 +2,10 @@
 
 import contextlib
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.rollouts import ReplayTestJson, VerdictJson
 from kn_lambda import conditions
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError, Exit
@@ -29,7 +30,7 @@ def wait(
     replay_test_id: str = "",
     *,
     turn: bool = False,
-) -> dict[str, Any]:
+) -> FunctionJson:
     """Wait until a revision receives its share of traffic, and return the function.
 
     The revision is identified by its number, its build or its replay test. If `turn` is true, wait only until
@@ -57,15 +58,16 @@ def wait(
         if response.status == 304:
             continue
         previous = response if "etag" in response.headers else None
-        function = response.json()
+        function = response.parse(FunctionJson)
         condition, replay_test = (
             deployment_outcome(function, revision, build, replay_test_id),
             matching_replay_test(function, build, replay_test_id),
         )
-        if replay_test.get("verdict") and not (has_verdict or turn):
+        if replay_test and (verdict := replay_test.get("verdict")) and not (has_verdict or turn):
             has_verdict = True
-            _print_verdict(service, name, replay_test, output)
-        if condition is None or (turn and (function["build"] or {}).get("status") != "queued"):
+            _print_verdict(service, name, replay_test["id"], verdict, output)
+        is_queued = function["build"] and function["build"].get("status") == "queued"
+        if condition is None or (turn and not is_queued):
             return function
         if condition.reason is Reason.TRIED:
             remedies = "".join(
@@ -91,10 +93,12 @@ def wait(
             time.sleep(0.3)
 
 
-def _print_verdict(service: Service, name: str, replay_test: Mapping[str, Any], output: Output) -> None:
-    output.info(sanitize(replay_test["verdict"]["text"]))
-    details = service.get(function_path(name, "trial"))
-    for line in format_examples(details["calls"] if details["id"] == replay_test["id"] else ()):
+def _print_verdict(
+    service: Service, name: str, replay_test_id: str, verdict: VerdictJson, output: Output
+) -> None:
+    output.info(sanitize(verdict["text"]))
+    details = service.get_as(ReplayTestJson, function_path(name, "trial"))
+    for line in format_examples(details["calls"] if details["id"] == replay_test_id else ()):
         output.info(sanitize(line))
 
 
@@ -111,7 +115,7 @@ def explain_interrupt(name: str, build: str = "") -> Iterator[None]:
         ) from None
 
 
-def report(name: str, function: dict[str, Any], output: Output, seconds: float, sample: str = "'{}'") -> None:
+def report(name: str, function: FunctionJson, output: Output, seconds: float, sample: str = "'{}'") -> None:
     """Print the newest revision's traffic share, the elapsed time and the next step.
 
     `sample` is shell-quoted data for a first invocation.

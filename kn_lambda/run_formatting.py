@@ -2,11 +2,13 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from shlex import quote
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.rollouts import ReplayedInvocationJson
+from automation.api_types.runs import RunDetailsJson, RunJson, StepJson, TracedRunJson, TraceJson
 from automation.functions import texts, time_texts
 from automation.runs import run_texts
 from components import stages
@@ -29,16 +31,14 @@ _MAX_EXAMPLES: Final = 3
 _MAX_GROUPS: Final = 5
 _MAX_EVENT_LENGTH: Final = 40
 
-Json = Mapping[str, Any]
 
-
-def error_location(run: Json) -> str:
+def error_location(run: RunJson) -> str:
     """Return the source location of a run's error, such as `prices.py:14`, or "" if unknown."""
     frames = run["error"]["frames"]
     return f"{frames[-1]['file']}:{frames[-1]['line']}" if frames else ""
 
 
-def status_message(run: Json) -> str:
+def status_message(run: RunJson) -> str:
     """Return a run's error, or what it waits for, on one line."""
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
@@ -54,7 +54,7 @@ def status_message(run: Json) -> str:
     )
 
 
-def summarize_invocation(run: Json) -> str:
+def summarize_invocation(run: RunJson) -> str:
     """Summarize an invocation on one line: its subject, error and the start of its data."""
     data, subject = (run.get("data_preview") or "")[:_MAX_RESULT_LENGTH], run_texts.subject_of(run)
     data = "" if data == '""' else data
@@ -64,17 +64,18 @@ def summarize_invocation(run: Json) -> str:
     )
 
 
-def format_duration(run: Json) -> str:
+def format_duration(run: RunJson) -> str:
     """Format the duration of a run's last invocation, or return "" if it is unknown."""
-    return "" if run.get("duration_ms") is None else time_texts.format_duration(run["duration_ms"] / 1000)
+    duration_ms = run.get("duration_ms")
+    return "" if duration_ms is None else time_texts.format_duration(duration_ms / 1000)
 
 
-def format_similar_failures(run: Json) -> str:
+def format_similar_failures(run: RunJson) -> str:
     """Return a note on the other invocations that a run stands for, or "" if there are none."""
     return f" (and {texts.pluralize(run['more'], 'other invocation')} with this error)" if run["more"] else ""
 
 
-def next_command(run: Json) -> str:
+def next_command(run: RunDetailsJson) -> str:
     """Return the suggested next command for a run, or "" if no action is needed."""
     name = run["id"][:RUN_CHARACTERS]
     callbacks = [wait for wait in run.get("waits_for") or () if wait["type"] == "callback"]
@@ -95,7 +96,7 @@ def next_command(run: Json) -> str:
     return f"retry {name}" + (f" --from {quote(failed[-1]['name'] or failed[-1]['id'])}" if failed else "")
 
 
-def format_run(run: Json, output: Output) -> Iterator[str]:
+def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = None) -> Iterator[str]:
     """Yield the lines that describe a run, most important first."""
     error = run["error"]
     if error["message"]:
@@ -112,8 +113,8 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
         )
         if wait["question"]:
             yield f"  question: {sanitize(wait['question'])}"
-    if run.get("obstacle"):
-        yield sanitize(run["obstacle"])
+    if obstacle := run.get("obstacle"):
+        yield sanitize(obstacle)
     if progress := run.get("progress"):
         yield f"progress: {sanitize(run_texts.format_progress(progress))}"
     event = run["event"]
@@ -126,7 +127,7 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
     if run.get("steps"):
         yield ""
         yield table(("STEP", "STATE", "STARTED", "ENDED", "ATTEMPTS", "RESULT"), _step_rows(run["steps"]))
-    if trace := run.get("trace"):
+    if trace:
         yield from _format_trace(trace)
     if run["lines"]:
         yield ""
@@ -136,7 +137,7 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
             yield f"{timestamp}  {level}{sanitize_lines(line['text'])}"
 
 
-def _format_trace(trace: Json) -> Iterator[str]:
+def _format_trace(trace: TraceJson) -> Iterator[str]:
     """Yield the tree of a trace, unless the run is its only one."""
     runs = trace["runs"]
     if len(runs) == 1:
@@ -153,7 +154,9 @@ def _format_trace(trace: Json) -> Iterator[str]:
             run["attempts"],
             texts.display_term(run["state"]),
             "  ".join(
-                filter(None, (run_texts.trigger_of(run), run["state"] == "failed" and status_message(run)))
+                filter(
+                    None, (run_texts.trigger_of(run), status_message(run) if run["state"] == "failed" else "")
+                )
             ),
         )
         for run, branch in zip(runs, _draw_branches(runs), strict=True)
@@ -164,7 +167,7 @@ def _format_trace(trace: Json) -> Iterator[str]:
         yield "the search reached its limit of functions or runs; some runs may be missing"
 
 
-def _draw_branches(runs: Sequence[Json]) -> Iterator[str]:
+def _draw_branches(runs: Sequence[TracedRunJson]) -> Iterator[str]:
     """Yield the lines that connect each run to its parent. Parents must precede their children."""
     last_children = {run["parent"]: run["id"] for run in runs}
     indents: dict[str, str] = {}
@@ -178,13 +181,14 @@ def _draw_branches(runs: Sequence[Json]) -> Iterator[str]:
             yield indent + ("└─ " if is_last else "├─ ")
 
 
-def _step_rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:
+def _step_rows(steps: Sequence[StepJson]) -> Iterator[Sequence[object]]:
     """Yield the table rows of steps, each indented below its parent."""
-    depths: dict[str, int] = {}
+    depths: dict[str | None, int] = {}
     for step in steps:
         depths[step["id"]] = depth = depths.get(step["parent"], -1) + 1
-        error = step["error"] or {}
-        error_text = ": ".join(filter(None, [error.get("code"), first_line(error.get("message") or "")]))
+        error = step["error"]
+        error_parts = [error.get("code"), first_line(error.get("message") or "")] if error else []
+        error_text = ": ".join(filter(None, error_parts))
         value = "" if step["result"] is None else json.dumps(step["result"], ensure_ascii=False)
         result = value if step["state"] == "succeeded" else error_text
         result += f" (by {step['by']})" if step.get("by") else ""
@@ -200,7 +204,7 @@ def _step_rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:
         )
 
 
-def _summarize_run(run: Json, output: Output) -> str:
+def _summarize_run(run: RunDetailsJson, output: Output) -> str:
     """Describe a run's outcome in one sentence."""
     revision = f", revision {run['revision']}" if run["revision"] else ""
     attempts = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
@@ -218,9 +222,8 @@ def _summarize_run(run: Json, output: Output) -> str:
     if [entry["what"] for entry in run["history"]] == ["succeeded"]:
         return f"{subject} succeeded {_time_phrase(run['ended_at'], output)} and took {format_duration(run)}"
     failed = "failed" if run["attempts"] == 1 else f"failed in {run['attempts']} attempts, most recently"
-    next_attempt = (
-        f"; the next attempt is {_time_phrase(run['next_try_at'], output)}" if run.get("next_try_at") else ""
-    )
+    next_try_at = run.get("next_try_at")
+    next_attempt = f"; the next attempt is {_time_phrase(next_try_at, output)}" if next_try_at else ""
     failures = [entry["at"] for entry in run["history"] if entry["what"] in ("failed", "answered")]
     failed_at = _time_phrase(failures[-1] if failures else run["ended_at"], output)
     resolution = f"; {_RESOLUTIONS[run['state']]}" if run["state"] in _RESOLUTIONS else ""
@@ -239,9 +242,9 @@ def first_line(text: str) -> str:
     return text.partition("\n")[0]
 
 
-def format_examples(invocations: Sequence[Json]) -> Iterator[str]:
+def format_examples(invocations: Sequence[ReplayedInvocationJson]) -> Iterator[str]:
     """Yield example invocations from a replay test for each kind of difference or failure."""
-    groups = defaultdict[str, list[Json]](list)
+    groups = defaultdict[str, list[ReplayedInvocationJson]](list)
     for invocation in (
         invocation for invocation in invocations if invocation["kind"] in ("fails", "differs")
     ):
@@ -258,12 +261,12 @@ def format_examples(invocations: Sequence[Json]) -> Iterator[str]:
             yield f"  and {len(more)} more like these"
 
 
-def describe_difference(invocation: Json) -> str:
+def describe_difference(invocation: ReplayedInvocationJson) -> str:
     """Describe how a replayed invocation differs or fails."""
     return ": ".join(filter(None, (invocation["what"], invocation["example"])))
 
 
-def invocation_label(invocation: Json) -> str:
+def invocation_label(invocation: ReplayedInvocationJson) -> str:
     """Return a short label that identifies a replayed invocation."""
-    text: str = invocation["subject"] or invocation["data"] or "invocation"
+    text = invocation["subject"] or invocation["data"] or "invocation"
     return text if len(text) <= _MAX_EVENT_LENGTH else f"{text[:_MAX_EVENT_LENGTH]}…"

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
+from automation.api_types.plans import PendingPlanJson
 from components import stages
 from kn_lambda.errors import CommandError
 from kn_lambda.function_labels import remember_tenant
@@ -110,7 +111,7 @@ def _find_targets(service: "Service", args: Namespace) -> Iterator[str]:
         yield from _tenants_of([_look_up(service, args, f"/runs/{quote(run, safe='')}")])
     elif plan_id := values.get("pending_plan"):
         prefix = f"plan-{plan_id.removeprefix('plan-')}"
-        plans = _look_up(service, args, "/plans").get("plans", ())
+        plans: Iterable[PendingPlanJson] = _look_up(service, args, "/plans").get("plans", ())
         matches = [plan for plan in plans if plan["plan_id"].startswith(prefix)]
         yield from _tenants_of(matches if len(matches) == 1 else ())
     elif name := values.get("name") or build or values.get("all"):

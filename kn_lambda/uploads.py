@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson
 from automation.source.handler_files import InvalidManifest
 from automation.source.nodejs_project import reject_plaintext_secrets
 from components.manifests.function import WEB
@@ -60,10 +61,10 @@ def upload(
     return {"source": {"type": "s3", "s3": stored}, **code.additions}, code.contents.left_out
 
 
-def find_current(service: Service, name: str) -> dict[str, Any]:
-    """Return a function, or an empty dict if it is unknown or deleted. Raises CommandError."""
-    function = service.find(function_path(name))
-    return {} if function.get("deleted_at") else function
+def find_current(service: Service, name: str) -> FunctionJson | None:
+    """Return a function, or None if it is unknown or deleted. Raises CommandError."""
+    function = service.find_function(name)
+    return function if function and not function.get("deleted_at") else None
 
 
 @contextlib.contextmanager
@@ -72,19 +73,20 @@ def pack_code(
     service: Service,
     name: str,
     spec: Mapping[str, Any],
-    current: Mapping[str, Any],
+    current: FunctionJson | None,
     output: Output,
 ) -> Iterator[PackedCode]:
     """Pack the code into a temporary archive. `current` is the result of `find_current`."""
     # An explicit handler applies until another one is specified.
-    deployed_handler = next((revision["handler"] for revision in current.get("revisions", ())), None)
+    revisions = current.get("revisions", ()) if current else ()
+    deployed_handler = next((revision["handler"] for revision in revisions), None)
     deployed_files = functools.cache(
         functools.partial(deployed_code.list_deployed_files, service, name, current)
     )
     handler = (spec.get("runtime") or {}).get("handler") or (deployed_handler or "").removeprefix(WEB)
     contents = collect_contents(folder, handler, running=deployed_files)
     additions, notice = durable_functions.infer_durable_spec(
-        spec, contents.durable, current.get("configuration", {})
+        spec, contents.durable, current.get("configuration", {}) if current else {}
     )
     for text in filter(None, (contents.notices, notice)):
         output.info(text)
@@ -123,12 +125,11 @@ def _without_manifest(files: Mapping[str, Path], folder: Path) -> Mapping[str, P
     return files if any(b"function.y" in text for text in sources) else code_files
 
 
-def _confirm_overwrite(function: Mapping[str, Any], args: Namespace, name: str, output: Output) -> None:
+def _confirm_overwrite(function: FunctionJson | None, args: Namespace, name: str, output: Output) -> None:
     """Prompt, or warn without a terminal, if the deployed commit is missing from the folder."""
-    running = next(iter(function.get("revisions", ())), None)
-    if not running or not running.get("commit") or not git.is_commit_missing(args, running["commit"]):
+    running = next(iter(function.get("revisions", ())), None) if function else None
+    if not running or not (commit := running.get("commit")) or not git.is_commit_missing(args, commit):
         return
-    commit = running["commit"]
     message = (
         f"revision {running['revision']} of {name} has a commit that is not in this folder: "
         f"{sanitize(commit['subject'])} ({commit['id'][:7]}, {sanitize(commit['author'])})"

@@ -1470,7 +1470,7 @@ components:
       required: [specversion, id, source, type]
     Answer:
       type: object
-      description: The reply to an event. Additional properties depend on the status.
+      description: The reply to an event. Additional properties depend on the status. With `planned` and `parked`, they are those of `Plan`.
       properties:
         status: {type: string}
         message: {type: string}
@@ -1583,18 +1583,19 @@ components:
         fixable: {type: object, additionalProperties: {type: integer, minimum: 0}, description: 'Number of findings that have a fix, by severity.'}
         findings:
           type: array
-          items:
-            type: object
-            properties:
-              id: {type: string}
-              package: {type: string}
-              severity: {type: string}
-              installed: {type: string}
-              fixed: {type: string}
-            required: [id, package, severity, installed, fixed]
-            additionalProperties: false
+          items: {$ref: '#/components/schemas/Finding'}
           description: The ten most severe findings; `fixed` is empty if there is no fix.
       required: [status, scanner, message, counts, fixable, findings]
+      additionalProperties: false
+    Finding:
+      type: object
+      properties:
+        id: {type: string}
+        package: {type: string}
+        severity: {type: string}
+        installed: {type: string}
+        fixed: {type: string}
+      required: [id, package, severity, installed, fixed]
       additionalProperties: false
     BuildList:
       type: object
@@ -1630,7 +1631,9 @@ components:
         deleted_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         deleted_revision: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a deleted function, the revision to roll back to in order to restore it.'}
         status: {$ref: '#/components/schemas/Status'}
-        build: {anyOf: [{type: object}, {type: 'null'}]}
+        build: {anyOf: [{$ref: '#/components/schemas/LatestBuild'}, {type: 'null'}]}
+        configuration: {$ref: '#/components/schemas/Configuration'}
+        rollout: {anyOf: [{$ref: '#/components/schemas/Rollout'}, {type: 'null'}]}
         revision: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
         given_up: {$ref: '#/components/schemas/GivenUp'}
         trial: {anyOf: [{$ref: '#/components/schemas/Trial'}, {type: 'null'}], description: 'The latest replay test, without `calls`.'}
@@ -1640,21 +1643,12 @@ components:
         revisions:
           type: array
           description: The retained revisions, newest first.
-          items:
-            type: object
-            properties:
-              revision: {type: integer}
-              restored: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a rollback, the earlier revision that it restores.'}
-              restarted: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a restart, the revision that first deployed its code and settings.'}
-              abandoned:
-                type: boolean
-                description: Whether it was rolled back, or replaced before it had all traffic. A rollback restores it only by name.
-              runtime: {anyOf: [{type: string}, {type: 'null'}], description: The language and version that its image was built with. Null for a prebuilt image or if unknown.}
+          items: {$ref: '#/components/schemas/Revision'}
         parked: {anyOf: [{$ref: '#/components/schemas/Parked'}, {type: 'null'}]}
-        drift: {anyOf: [{type: object}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
+        drift: {anyOf: [{$ref: '#/components/schemas/Drift'}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
         healed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         exposure:
-          anyOf: [{type: object}, {type: 'null'}]
+          anyOf: [{$ref: '#/components/schemas/Exposure'}, {type: 'null'}]
           description: Vulnerabilities in the deployed image that would block its rollout today.
         renamed_to: &renamed_to
           type: string
@@ -1680,8 +1674,127 @@ components:
             required: [host, waits_for_certificate, message, since, overdue]
           - {type: 'null'}
         outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
-        events: {type: array, items: {type: object}}
+        events: {type: array, items: {$ref: '#/components/schemas/HandledEvent'}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
+    Configuration: {type: object, description: The settings that a function sets explicitly. The environment's defaults apply to all others.}
+    LatestBuild:
+      type: object
+      description: The latest build of a function.
+      properties:
+        build_id: {type: string}
+        by: {anyOf: [{type: string}, {type: 'null'}]}
+        status: {type: string}
+        job_name: {type: string}
+        image_uri: {type: string}
+        content_hash: {type: string}
+        priority: {type: string}
+        requested_at: {type: string, format: date-time}
+        queued_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        started_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        completed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        correlation_id: {type: string}
+        reason: {anyOf: [{type: string}, {type: 'null'}]}
+        message: {anyOf: [{type: string}, {type: 'null'}]}
+        exit_code: {anyOf: [{type: integer}, {type: 'null'}]}
+        logs_preview: {anyOf: [{type: string}, {type: 'null'}]}
+        pod_events: {anyOf: [{type: array, items: {type: string}}, {type: 'null'}]}
+        image_bytes: {anyOf: [{type: integer}, {type: 'null'}]}
+        scan: {anyOf: [{$ref: '#/components/schemas/Scan'}, {type: 'null'}]}
+        queue:
+          description: "The position of a queued build, counted from 1."
+          anyOf:
+          - type: object
+            properties:
+              position: {type: integer}
+              waiting: {type: integer}
+              running: {type: integer}
+              limit: {type: integer}
+          - {type: 'null'}
+        waits: {type: string, description: What the pod of a slow build is waiting for.}
+    Revision:
+      type: object
+      description: One revision of a function.
+      properties:
+        revision: {type: integer}
+        image_uri: {type: string}
+        content_hash: {anyOf: [{type: string}, {type: 'null'}]}
+        build_id: {anyOf: [{type: string}, {type: 'null'}]}
+        handler: {type: string}
+        runtime: {anyOf: [{type: string}, {type: 'null'}], description: The language and version that its image was built with. Null for a prebuilt image or if unknown.}
+        serves: {type: string}
+        deployed_at: {type: string, format: date-time}
+        event_id: {anyOf: [{type: string}, {type: 'null'}]}
+        restored: {anyOf: [{type: integer}, {type: 'null'}], description: "For a rollback, the earlier revision that it restores."}
+        restarted: {anyOf: [{type: integer}, {type: 'null'}], description: "For a restart, the revision that first deployed its code and settings."}
+        abandoned: {type: boolean, description: "Whether it was rolled back, or replaced before it had all traffic. A rollback restores it only by name."}
+        reason: {anyOf: [{type: string}, {type: 'null'}]}
+        by: {anyOf: [{type: string}, {type: 'null'}]}
+        approved_by: {anyOf: [{type: string}, {type: 'null'}]}
+        commit:
+          anyOf:
+          - type: object
+            properties:
+              id: {type: string}
+              author: {type: string}
+              subject: {type: string}
+              files: {type: integer}
+              edited: {type: boolean}
+          - {type: 'null'}
+        knative_revision: {anyOf: [{type: string}, {type: 'null'}]}
+        ready_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        failure: {anyOf: [{type: string}, {type: 'null'}]}
+        configuration: {$ref: '#/components/schemas/Configuration'}
+    Rollout:
+      type: object
+      description: The progress of the newest revision.
+      properties:
+        percent: {type: integer}
+        steps: {type: array, items: {type: integer}}
+        pause_seconds: {type: integer}
+        stable: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that receives the remaining traffic.}
+        began_at: {type: string, format: date-time}
+        ready_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        failures:
+          anyOf:
+          - type: object
+            properties:
+              percent: {type: integer}
+              min_calls: {type: integer}
+              watch_seconds: {type: integer}
+          - {type: 'null'}
+        failure: {anyOf: [{type: string}, {type: 'null'}]}
+        waits: {type: string, description: What a slow revision is waiting for.}
+    Drift:
+      type: object
+      description: The objects of a function that have drifted.
+      properties:
+        found_at: {type: string, format: date-time}
+        resources:
+          type: array
+          items:
+            type: object
+            properties:
+              kind: {type: string}
+              name: {type: string}
+              change: {type: string}
+              properties: {type: array, items: {type: object, properties: {path: {type: string}, recorded: {}, found: {}}}}
+    Exposure:
+      type: object
+      description: The vulnerabilities in a deployed image.
+      properties:
+        found_at: {type: string, format: date-time}
+        image_uri: {type: string}
+        findings: {type: array, items: {$ref: '#/components/schemas/Finding'}}
+    HandledEvent:
+      type: object
+      description: An event that the control plane has handled for a function.
+      properties:
+        id: {type: string}
+        source: {type: string}
+        type: {type: string}
+        status: {type: string}
+        handled_at: {type: string, format: date-time}
+        reason: {anyOf: [{type: string}, {type: 'null'}]}
     Trial:
       type: object
       properties:
@@ -1693,7 +1806,14 @@ components:
         by: {anyOf: [{type: string}, {type: 'null'}]}
         began_at: {type: string, format: date-time}
         waits: {type: string, description: 'What the test pod is waiting for, such as a node.'}
-        verdict: {anyOf: [{type: object}, {type: 'null'}], description: 'The result as `text`, and the number of invocations by outcome in `calls`.'}
+        verdict:
+          description: "The result as `text`, and the number of invocations by outcome in `calls`."
+          anyOf:
+          - type: object
+            properties:
+              text: {type: string}
+              calls: {type: object, additionalProperties: {type: integer}}
+          - {type: 'null'}
         calls:
           type: array
           items:
@@ -1753,7 +1873,15 @@ components:
         since: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         revision: {anyOf: [{type: integer}, {type: 'null'}], description: 'The revision that introduced the condition. For failed invocations, it is never a restart.'}
         by: {anyOf: [{type: string}, {type: 'null'}], description: Who made the change that introduced the condition.}
-        place: {anyOf: [{type: object}, {type: 'null'}], description: 'The `revision`, `file` and `line` of the code that failed.'}
+        place:
+          description: The code that failed.
+          anyOf:
+          - type: object
+            properties:
+              file: {type: string}
+              line: {type: integer}
+              revision: {anyOf: [{type: integer}, {type: 'null'}]}
+          - {type: 'null'}
         remedies:
           type: array
           description: Suggested actions, most likely first.
@@ -1992,16 +2120,31 @@ components:
         began_at: {type: string, format: date-time}
         ended_at: {type: string, format: date-time}
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
-        event: {type: object}
+        event:
+          type: object
+          properties:
+            id: {type: string}
+            source: {type: string}
+            type: {type: string}
+            subject: {anyOf: [{type: string}, {type: 'null'}]}
         has_data: {type: boolean, description: Whether the event is stored with the run.}
         data_preview: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the event data of a recorded invocation.}
         data_withheld: {type: boolean, description: 'Whether the event, result or error text is omitted because it requires the `data` permission.'}
-        error: {type: object}
+        error: {$ref: '#/components/schemas/RunError'}
         correlation_id: {anyOf: [{type: string}, {type: 'null'}]}
         trace_id: {anyOf: [{type: string}, {type: 'null'}]}
         cost_usd: {anyOf: [{type: number}, {type: 'null'}], description: The cost of a Job's resources for its duration.}
         waits_for: {type: array, items: {$ref: '#/components/schemas/Step'}, description: The first 20 steps that a durable run is waiting for.}
+        obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job''s pod is not scheduled yet, such as `waiting for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
       required: &run_required [id, third_party_id, parser_id, kind, state, title, revision, attempts, more, began_at, ended_at, event, has_data, error, waits_for]
+    RunError:
+      type: object
+      description: The last error of a run. Its strings are empty if there is none.
+      properties:
+        code: {type: string}
+        message: {type: string}
+        frames: {type: array, items: {type: object, properties: {file: {type: string}, line: {type: integer}, function: {type: string}}}}
+        stack: {type: string, description: Lists omit it.}
     Trace:
       type: object
       required: [correlation_id, complete, runs]
@@ -2027,11 +2170,34 @@ components:
         <<: *run_properties
         data: {description: 'The event payload, also if the event is in the dead-letter queue; null if it is not stored.'}
         dead_letter: {anyOf: [{type: string}, {type: 'null'}], description: 'ID of the dead letter with its event, if one was found.'}
-        lines: {type: array, items: {type: object}, description: Log lines of the invocation.}
-        history: {type: array, items: {type: object}}
+        lines:
+          description: Log lines of the invocation.
+          type: array
+          items:
+            type: object
+            properties:
+              time: {type: string, format: date-time}
+              level: {type: string}
+              text: {type: string}
+        history:
+          type: array
+          items:
+            type: object
+            properties:
+              at: {type: string, format: date-time}
+              what: {type: string}
+              revision: {anyOf: [{type: integer}, {type: 'null'}]}
+              by: {anyOf: [{type: string}, {type: 'null'}]}
         result: {description: The handler's return value.}
-        obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job''s pod is not scheduled yet, such as `waiting for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
-        progress: {anyOf: [{type: object}, {type: 'null'}], description: 'The progress of a Job, as the value, message and time of the last line that its handler logged with `progress`.'}
+        progress:
+          description: "The progress of a Job, from the last line that its handler logged with `progress`."
+          anyOf:
+          - type: object
+            properties:
+              value: {anyOf: [{type: number}, {type: string}]}
+              message: {type: string}
+              at: {type: string, format: date-time}
+          - {type: 'null'}
         steps:
           type: array
           items: {$ref: '#/components/schemas/Step'}
@@ -2145,6 +2311,87 @@ components:
         result: {description: The function's response; null for an asynchronous invocation.}
       required: [run_id, status, message, result]
       additionalProperties: false
+    Plan:
+      type: object
+      description: What an event would change. A sender without the `read` permission gets null or an empty value for most properties.
+      properties:
+        event_id: {type: string}
+        plan_id: {type: string}
+        phase_before: {type: string}
+        phase_after: {type: string}
+        configuration:
+          anyOf:
+          - type: object
+            properties:
+              before: {$ref: '#/components/schemas/Configuration'}
+              after: {$ref: '#/components/schemas/Configuration'}
+          - {type: 'null'}
+        reply: {type: object, description: "The status, the message and the additional properties of the reply that the event would get."}
+        base_version: {type: string}
+        changes: {type: object, additionalProperties: {type: integer}}
+        steps:
+          type: array
+          items:
+            type: object
+            properties:
+              op: {type: string}
+              type: {type: string}
+              name: {type: string}
+              id: {type: string}
+              reason: {type: string}
+              after: {type: object}
+              differences:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    path: {type: string}
+                    before: {}
+                    after: {}
+                    replaces: {type: boolean}
+        demand:
+          type: object
+          properties:
+            before: {anyOf: [{$ref: '#/components/schemas/Demand'}, {type: 'null'}]}
+            after: {anyOf: [{$ref: '#/components/schemas/Demand'}, {type: 'null'}]}
+        rights_gained: {type: array, items: {type: string}}
+        rights_lost: {type: array, items: {type: string}}
+        summary: {type: array, items: {type: object, properties: {about: {type: string}, text: {type: string}, attention: {type: boolean}}}}
+        code:
+          anyOf:
+          - type: object
+            properties:
+              compared_with: {anyOf: [{type: integer}, {type: 'null'}]}
+              files:
+                anyOf:
+                - type: array
+                  items:
+                    type: object
+                    properties:
+                      path: {type: string}
+                      change: {type: string}
+                      added: {anyOf: [{type: integer}, {type: 'null'}]}
+                      removed: {anyOf: [{type: integer}, {type: 'null'}]}
+                      lines: {anyOf: [{type: array, items: {type: string}}, {type: 'null'}]}
+                - {type: 'null'}
+              unknown: {anyOf: [{type: string}, {type: 'null'}]}
+          - {type: 'null'}
+        revision_before: {anyOf: [{type: integer}, {type: 'null'}]}
+        revision_after: {anyOf: [{type: integer}, {type: 'null'}]}
+        rollout: {anyOf: [{$ref: '#/components/schemas/Rollout'}, {type: 'null'}]}
+        reason: {anyOf: [{type: string}, {type: 'null'}]}
+        gates: {type: array, items: {type: string}}
+        upgrade_only: {type: boolean}
+        can_be_tried: {type: boolean}
+        widens_access: {anyOf: [{type: string}, {type: 'null'}]}
+        expires_at: {type: string, format: date-time, description: Present if the plan is pending approval.}
+    Demand:
+      type: object
+      description: The resource requests of a function at its maximum scale, and their cost.
+      properties:
+        cores: {type: number}
+        gib: {type: number}
+        monthly_usd: {type: number}
     PlanList:
       type: object
       properties:

@@ -8,8 +8,9 @@ import datetime
 import sys
 from collections.abc import Callable, Mapping
 from itertools import takewhile
-from typing import Any, Final, NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
+from automation.api_types.functions import FunctionSummaryJson
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.conditions import Reason
@@ -47,7 +48,7 @@ class _FunctionSummary(NamedTuple):
     is_broken: bool = False
 
     @classmethod
-    def from_json(cls, summary: Mapping[str, Any]) -> Self:
+    def from_json(cls, summary: FunctionSummaryJson) -> Self:
         is_broken = any(
             condition["reason"] == Reason.REVISION_FAILED for condition in summary["status"]["conditions"]
         )

@@ -131,7 +131,6 @@ def plan_restoration(state: FunctionState, surviving: SurvivingResources) -> Res
 def _plan_revision(
     state: FunctionState, deployment: Deployment, surviving: SurvivingResources
 ) -> Restoration:
-    rollout = state.rollout
     if _is_image_missing(state, surviving):
         return _plan_rebuild(state, deployment, surviving)
     if surviving.gone and surviving.is_foreign and deployment.content_hash in surviving.code:
@@ -139,7 +138,7 @@ def _plan_revision(
     if surviving.gone:
         return Restoration(action=Action.HEAL, why="its Kubernetes objects are missing")
     description = describe(state)
-    if rollout and surviving.seen:
+    if description["rollout"] and surviving.seen:
         description["rollout"]["waits"] = surviving.seen.message
     status = status_of(description, Observed(undelivered=surviving.undelivered))
     problem = status.first(Reason.REVISION_FAILED, Reason.STARTING) or status.first(Reason.UNDELIVERED)

@@ -18,6 +18,7 @@ from dataclasses import dataclass, fields, replace
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
+from automation.api_types.builds import BuildJson, ScanJson
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
@@ -83,8 +84,8 @@ class Entry:
     """Kubernetes events of a failed build's pod, oldest first, or None if they were not reported."""
     image_bytes: int | None = None
     """Compressed size of the image in the registry in bytes, or None if it is unknown."""
-    scan: dict[str, Any] | None = None
-    """The image scan result. See `scans.Scan.as_json`."""
+    scan: ScanJson | None = None
+    """The image scan result."""
     reused_image: str | None = None
     """The earlier image whose code layer was replaced instead of building. None after a full build."""
 
@@ -120,6 +121,31 @@ class Entry:
         countdown = max(0, _MAX_TIMESTAMP_MS - int(requested_at.timestamp() * 1000))
         names = (self.third_party_id, self.parser_id, self.build_id, self.job_name)
         return INDEX.keys_for(f"{countdown:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}")
+
+    def as_json(self) -> BuildJson:
+        """Return the build as JSON for the REST API."""
+        return {
+            "build_id": self.build_id,
+            "job_name": self.job_name,
+            "third_party_id": self.third_party_id,
+            "parser_id": self.parser_id,
+            "status": self.status,
+            "image_uri": self.image_uri,
+            "content_hash": self.content_hash,
+            "correlation_id": self.correlation_id,
+            "requested_at": self.requested_at,
+            "ended_at": self.ended_at,
+            "duration": self.duration,
+            "cache_hits": self.cache_hits,
+            "reason": self.reason,
+            "message": self.message,
+            "exit_code": self.exit_code,
+            "logs_preview": self.logs_preview,
+            "pod_events": self.pod_events,
+            "image_bytes": self.image_bytes,
+            "scan": self.scan,
+            "reused_image": self.reused_image,
+        }
 
 
 class IndexedBuild(NamedTuple):

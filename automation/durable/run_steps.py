@@ -5,11 +5,12 @@ Operations are AWS's concept. A WaitForCallback consists of three operations and
 
 import datetime
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from automation import untrusted_json
+from automation.api_types.runs import ErrorJson, JournalJson, RunWaitsJson, StepJson
 from automation.durable.operations import (
     CALLBACK,
     CHAINED_INVOKE,
@@ -52,7 +53,7 @@ _FINAL_STATES: Final = {SUCCEEDED: "succeeded", FAILED: "failed", TIMED_OUT: "fa
 
 @dataclass(frozen=True, kw_only=True)
 class Step:
-    """One step of a run. Its `vars()` can be serialized as JSON."""
+    """One step of a run."""
 
     type: str
     state: str
@@ -77,35 +78,55 @@ class Step:
     result: Any = None
     is_cut: bool = False
     """Whether `result` is truncated."""
-    error: Json | None = None
-    """`code` and `message` of the error. For a step that succeeded on retry, its last failure."""
+    error: ErrorJson | None = None
+    """The error. For a step that succeeded on retry, its last failure."""
+
+    def as_json(self) -> StepJson:
+        """Return the step as JSON for the REST API."""
+        return {
+            "type": self.type,
+            "state": self.state,
+            "began_at": self.began_at,
+            "id": self.id,
+            "parent": self.parent,
+            "name": self.name,
+            "ended_at": self.ended_at,
+            "until": self.until,
+            "attempts": self.attempts,
+            "question": self.question,
+            "by": self.by,
+            "input": self.input,
+            "result": self.result,
+            "is_cut": self.is_cut,
+            "error": self.error,
+        }
 
 
-def describe_steps(run: Execution) -> dict[str, Any]:
+def describe_steps(run: Execution) -> JournalJson:
     """Return a run's input, steps, timeout, retention and status as JSON."""
-    return {
+    journal: JournalJson = {
         "data": untrusted_json.loads_or_text(run.operations[run.id].input or "null"),
-        "steps": list(map(vars, steps_of(run))),
+        "steps": [step.as_json() for step in steps_of(run)],
         "ends_at": _format_time(run.ends_at),
         "retention_days": run.origin["retention_days"],
-        **(progress_of(run) or _final_status(run)),
     }
+    return {**journal, **(progress_of(run) or _final_status(run))}
 
 
-def awaited_callback(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the callback step that a run waits for, from the result of `progress_of`."""
-    return next((step for step in run.get("waits_for", ()) if step["type"] == "callback"), None)
+def awaited_callback(waits: Iterable[StepJson]) -> StepJson | None:
+    """Return the callback step among those that a run waits for."""
+    return next((step for step in waits if step["type"] == "callback"), None)
 
 
-def progress_of(run: Execution) -> dict[str, Any]:
+def progress_of(run: Execution) -> RunWaitsJson:
     """Return a run's state and the steps that it waits for as JSON. Empty if it has finished."""
     if not run.is_running:
         return {}
-    waits = list(map(vars, waits_of(run)))
+    waits = [step.as_json() for step in waits_of(run)]
     return {"state": WAITING if waits and run.call is None else RUNNING, "waits_for": waits}
 
 
-def _final_status(run: Execution) -> dict[str, Any]:
+def _final_status(run: Execution) -> JournalJson:
     ended_at = run.ended_at or run.now
     return {
         "state": _FINAL_STATES[run.status],
@@ -200,7 +221,7 @@ def _step(run: Execution, operation: Operation, children: Sequence[Operation]) -
     )
 
 
-def _error(error: Json) -> Json:
+def _error(error: Json) -> ErrorJson:
     """Return an error with its unqualified class name. The Python SDK includes the module."""
     code, message = (str(error.get(name) or "") for name in ("ErrorType", "ErrorMessage"))
     return {"code": code.rpartition(".")[2] if " " not in code else code, "message": message}

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
+from automation.api_types.runs import JournalJson, RunWaitsJson, StepJson
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.durable.open_runs import OpenRun, OpenRuns
@@ -161,11 +162,11 @@ class DurableRuns:
         """Return the current metrics."""
         return DurableMetrics(self._starter.outcomes, self._orchestrator.overdue, self._is_storage_unsafe)
 
-    async def describe_steps(self, run: str) -> dict[str, Any]:
+    async def describe_steps(self, run: str) -> JournalJson:
         """Return a run's input, steps, progress and timeout for display."""
         return await self._readers.run(lambda: self._orchestrator.read(run, describe_steps), requester())
 
-    async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
+    async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, RunWaitsJson]:
         """Return the progress of runs by ID. It is empty for runs that cannot be read in time."""
         results = await asyncio.gather(
             *(self._read_with_timeout(partial(self._orchestrator.read, run, progress_of)) for run in runs)
@@ -207,7 +208,7 @@ class DurableRuns:
 
     async def pending_callbacks(
         self, function: FunctionId, runs: Sequence[str]
-    ) -> list[tuple[str, Mapping[str, Any]]]:
+    ) -> list[tuple[str, StepJson]]:
         """Return some of these runs with the callback step that each waits for, oldest first."""
         unread, results = iter(runs), []
 
@@ -215,7 +216,7 @@ class DurableRuns:
             for run in unread:
                 with contextlib.suppress(RequestRejected):  # its journal has expired
                     if progress := self._orchestrator.read(run, progress_of):
-                        results.append((run, awaited_callback(progress)))
+                        results.append((run, awaited_callback(progress["waits_for"])))
                         return
                 # A 0.1.0 replica ends runs without removing these markers.
                 self._starter.open_runs.set_awaiting_callback(function, run, asks=False)

@@ -4,17 +4,19 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from automation.api_types.common import ConfigurationJson
+from automation.api_types.functions import RevisionJson
 from components import naming
 from components.manifests.function import OWN_SERVER, WEB
 from components.manifests.invocation_history import HistorySettings
 
 
-def is_web(revision: Mapping[str, Any]) -> bool:
+def is_web(revision: RevisionJson) -> bool:
     """Return whether a revision serves HTTP requests."""
     return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
 
 
-def describe_handler(revision: Mapping[str, Any]) -> str:
+def describe_handler(revision: RevisionJson) -> str:
     """Describe how a revision handles requests."""
     if revision["handler"] == "Dockerfile":
         return "a custom server built from a Dockerfile"
@@ -36,7 +38,7 @@ def describe_secret(secret: str, key: str, own_secret: str) -> str:
     return f"the secret {key}" if secret == own_secret else f"key {key} of Secret {secret}"
 
 
-def describe_settings(configuration: Mapping[str, Any], own_secret: str = "") -> Iterator[tuple[str, str]]:
+def describe_settings(configuration: ConfigurationJson, own_secret: str = "") -> Iterator[tuple[str, str]]:
     """Yield a label and a value for each explicit setting. Others use the environment's default."""
     min_scale, max_scale = configuration.get("min_scale"), configuration.get("max_scale")
     if min_scale is not None or max_scale is not None:

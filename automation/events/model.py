@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
+from automation.api_types.functions import FunctionIdJson
 from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.json_text import EMPTY_LIST, JsonText
@@ -79,13 +80,16 @@ class FunctionId:
         return FunctionId(*(labels[label] for label in _ID_LABELS)).with_name(name)
 
     @staticmethod
-    def from_json(entry: Mapping[str, Any]) -> "FunctionId":
+    def from_json(entry: FunctionIdJson) -> "FunctionId":
         """Return the function of a description or of a list entry."""
         return FunctionId(entry["third_party_id"], entry["parser_id"]).with_name(entry.get("renamed_to", ""))
 
-    def as_json(self) -> dict[str, str]:
+    def as_json(self) -> FunctionIdJson:
         """Return the fields that `from_json` reads."""
-        return {**vars(self), **({"renamed_to": self.name} if self.is_renamed else {})}
+        document: FunctionIdJson = {"third_party_id": self.third_party_id, "parser_id": self.parser_id}
+        if self.is_renamed:
+            document["renamed_to"] = self.name
+        return document
 
     def with_name(self, name: str) -> "FunctionId":
         """Return the ID with the fallback name if `name` is that, and otherwise this ID."""

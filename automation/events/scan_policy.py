@@ -2,9 +2,10 @@
 
 import datetime
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field
-from typing import Any, Final
+from dataclasses import dataclass, field
+from typing import Final
 
+from automation.api_types.builds import FindingJson, ScanJson
 from components.settings.scan import ALLOW, ScanSettings
 
 COMPLETE: Final = "complete"
@@ -37,6 +38,16 @@ class Finding:
         remedy = f"fixed in {self.fixed}" if self.fixed else "no fix available"
         return f"{self.id} in {' '.join(filter(None, (self.package, self.installed)))} ({remedy})"
 
+    def as_json(self) -> FindingJson:
+        """Return the finding as JSON for the REST API."""
+        return {
+            "id": self.id,
+            "package": self.package,
+            "severity": self.severity,
+            "installed": self.installed,
+            "fixed": self.fixed,
+        }
+
 
 @dataclass(frozen=True, kw_only=True)
 class Scan:
@@ -54,9 +65,16 @@ class Scan:
     findings: tuple[Finding, ...] = ()
     """The most severe findings, in descending order of severity."""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> ScanJson:
         """Return the scan as JSON for the builds API."""
-        return {**asdict(self), "findings": [asdict(finding) for finding in self.findings]}
+        return {
+            "status": self.status,
+            "scanner": self.scanner,
+            "message": self.message,
+            "counts": dict(self.counts),
+            "fixable": dict(self.fixable),
+            "findings": [finding.as_json() for finding in self.findings],
+        }
 
 
 @dataclass(frozen=True, kw_only=True)

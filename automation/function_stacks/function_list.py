@@ -8,11 +8,12 @@ replicas return the same list.
 import datetime
 import json
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import FailureCountsJson, FunctionSummaryJson
 from automation.events.model import FunctionId
 from automation.functions import approval_policy, quota_usage, serialization, texts
 from automation.functions.description import describe, describe_latest_deployment
@@ -58,7 +59,7 @@ class Query:
 class Page:
     """One page of the list, sorted by the stacks' names."""
 
-    functions: tuple[dict[str, Any], ...]
+    functions: tuple[FunctionSummaryJson, ...]
     """Results of `summary`. There may be fewer than requested even if more pages follow."""
     after: str
     """Cursor for the next page. Empty if this is the last page."""
@@ -80,7 +81,7 @@ class FunctionList:
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""
         stacks = self._engine.list_stacks(naming.stack_prefix(query.third_party_id), query.after)
-        functions: list[dict[str, Any]] = []
+        functions: list[FunctionSummaryJson] = []
         listed_count, read_count, last = 0, 0, ""
         with self._system.executor(_READERS, "directory") as pool:
             while batch := list(islice(stacks, min(max(query.limit, _READERS), MAX_READ))):
@@ -110,7 +111,7 @@ class FunctionList:
         """Yield all functions, or those in a scope. Raises DependencyUnavailable."""
         return map(FunctionId.from_json, self.summaries(scope))
 
-    def summaries(self, third_party_id: str = "") -> Iterator[dict[str, Any]]:
+    def summaries(self, third_party_id: str = "") -> Iterator[FunctionSummaryJson]:
         """Yield the `summary` of every function, or those in a scope. Raises DependencyUnavailable."""
         query = Query(third_party_id=third_party_id, limit=MAX_LISTED)
         while True:
@@ -140,11 +141,11 @@ class FunctionList:
         return text
 
 
-def summary(state: FunctionState) -> dict[str, Any]:
+def summary(state: FunctionState) -> FunctionSummaryJson:
     """Return a function's list entry, with the status derived from its record."""
     deployment, build, description = state.deployment, state.build, describe(state)
     status = status_of(description)
-    return {
+    entry: FunctionSummaryJson = {
         **state.function.as_json(),
         "phase": state.visible_phase.value,
         "revision": deployment.number if deployment else None,
@@ -165,8 +166,12 @@ def summary(state: FunctionState) -> dict[str, Any]:
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
         **quota_usage.to_list_fields(state),
-        **({"secrets": secrets} if (secrets := texts.secret_references(description)) else {}),
+        **FailureCountsJson(),  # `LiveStatus` adds these keys.
+        "secrets": texts.secret_references(description),
     }
+    if not entry["secrets"]:
+        del entry["secrets"]
+    return entry
 
 
 def read_states(
@@ -191,7 +196,7 @@ def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
         return None
 
 
-def _matches(entry: Mapping[str, Any], query: Query) -> bool:
+def _matches(entry: FunctionSummaryJson, query: Query) -> bool:
     function = FunctionId(entry["third_party_id"], entry["parser_id"])
     matches_tenant = function.matches(query.third_party_id)
     matches_text = query.text.casefold() in str(function).casefold()

@@ -7,9 +7,10 @@ pkg/reconciler/domainmapping/reconciler.go).
 
 import datetime
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any, Final
 
+from automation.api_types.functions import AddressProblemJson
 from automation.functions.pod_status import condition
 from automation.functions.state import FunctionState
 from components.naming import MAX_CERTIFICATE_HOST, public_host
@@ -42,9 +43,15 @@ class AddressProblem:
     overdue: bool
     """Whether it has lasted so long that waiting is unlikely to help."""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> AddressProblemJson:
         """Return the field `address_problem` of a function."""
-        return asdict(self)
+        return {
+            "host": self.host,
+            "waits_for_certificate": self.waits_for_certificate,
+            "message": self.message,
+            "since": self.since,
+            "overdue": self.overdue,
+        }
 
 
 def find_problem(mapping: Json, list_objects: ListObjects, now: datetime.datetime) -> AddressProblem | None:

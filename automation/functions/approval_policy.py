@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from automation.api_types.plans import PlanJson
 from automation.events.model import EventMeta, FunctionId, Reply, Sender
 from automation.functions.description import describe_configuration
 from automation.functions.duplicates import SUPERSEDED, record_handled
@@ -379,11 +380,11 @@ def superseded_reply(pending: PendingApproval | None, meta: EventMeta) -> Reply 
 def pending_reply(planned: Reply, pending: PendingApproval) -> Reply:
     """Return the reply to an event that needs approval, with its plan, gates and expiry."""
     document = pending.as_json()
-    gates, expires_at = document["gates"], document["expires_at"]
+    approval: PlanJson = {"gates": document["gates"], "expires_at": document["expires_at"]}
     names = ", ".join(pending.rules)
     message = (
         f"{pending.type} is pending approval (gates: {names}); to approve it, resend it with planid "
-        f"{pending.plan_id} before {expires_at}"
+        f"{pending.plan_id} before {document['expires_at']}"
     )
-    fields = {**planned.fields, "gates": gates, "expires_at": expires_at}
+    fields = {**planned.fields, **approval}
     return Reply(status=PENDING_APPROVAL, message=message, fields=fields, kind=PLAN)

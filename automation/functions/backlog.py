@@ -1,11 +1,12 @@
 """A function's backlog: the events that wait for it."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from typing import Final, Self
 
+from automation.api_types.status import BacklogJson
 from automation.functions import texts, time_texts
-from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
+from automation.functions.conditions import Condition, Level, Reason, Remedy
 
 LARGE_EVENTS: Final = 100
 """A larger backlog is reported, as by the alerts."""
@@ -25,9 +26,23 @@ class Backlog:
     """Why the size is unknown."""
 
     @classmethod
-    def from_json(cls, document: Json) -> Self:
+    def from_json(cls, document: BacklogJson) -> Self:
         """Return the backlog in a status. Fields of later releases are ignored."""
-        return cls(**{field.name: document[field.name] for field in fields(cls)})
+        return cls(
+            events=document["events"],
+            age_seconds=document["age_seconds"],
+            full=document["full"],
+            error=document["error"],
+        )
+
+    def as_json(self) -> BacklogJson:
+        """Return the backlog as JSON for the REST API."""
+        return {
+            "events": self.events,
+            "age_seconds": self.age_seconds,
+            "full": self.full,
+            "error": self.error,
+        }
 
     def __str__(self) -> str:
         if self.events is None:

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
+from automation.api_types.builds import QueuePositionJson
 from automation.events.model import FunctionId, Priority
 from automation.settings import BuildLimits
 from components import stages
@@ -94,7 +95,7 @@ class BuildQueue:
             _count_competing(self.jobs, third_party_id), tenant_limit
         )
 
-    def position(self, job_name: str) -> Mapping[str, int] | None:
+    def position(self, job_name: str) -> QueuePositionJson | None:
         """Return a queued build's 1-based position and the queue's counts, or None if it is not queued."""
         names = [job.name for job in self.order]
         if job_name not in names:

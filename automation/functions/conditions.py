@@ -2,10 +2,10 @@
 
 import enum
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Any, Final
 
-Json = Mapping[str, Any]
+from automation.api_types.status import ConditionJson, PlaceJson, RemedyJson
 
 _MAX_HEADLINE_CHARACTERS: Final = 200
 
@@ -71,12 +71,22 @@ class Remedy:
     """A path in the console, or empty."""
     event: str = ""
     """Type of the event that performs the action, without the platform's prefix. May be empty."""
-    data: Json = field(default_factory=dict)
+    data: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def is_typed(self) -> bool:
         """Whether it is available only in the CLI."""
         return not (self.page or self.event)
+
+    def as_json(self) -> RemedyJson:
+        """Return the remedy as JSON for the REST API."""
+        return {
+            "label": self.label,
+            "command": self.command,
+            "page": self.page,
+            "event": self.event,
+            "data": dict(self.data),
+        }
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,8 +105,8 @@ class Condition:
     """The revision with which the condition started."""
     by: str | None = None
     """The author of the change with which the condition started."""
-    place: Json | None = None
-    """`revision`, `file` and `line` of the code that failed."""
+    place: PlaceJson | None = None
+    """The code that failed."""
     remedies: tuple[Remedy, ...] = ()
     """Suggested actions, most likely first."""
 
@@ -114,7 +124,19 @@ class Condition:
         """Title and cause in one line."""
         return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> ConditionJson:
         """Return the condition as JSON for the REST API."""
-        remedies = list(map(asdict, self.remedies))
-        return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}
+        return {
+            "reason": self.reason,
+            "level": self.level,
+            "title": self.title,
+            "cause": self.cause,
+            "note": self.note,
+            "since": self.since,
+            "revision": self.revision,
+            "by": self.by,
+            "place": self.place,
+            "remedies": [remedy.as_json() for remedy in self.remedies],
+            "headline": self.headline,
+            "line": self.line,
+        }

@@ -5,7 +5,21 @@ import datetime
 import json
 from typing import Any
 
-from automation.events.configuration import Configuration
+from automation.api_types.builds import LatestBuildJson
+from automation.api_types.common import ConfigurationJson
+from automation.api_types.functions import (
+    CommitJson,
+    DriftJson,
+    ExposureJson,
+    FunctionJson,
+    HandledEventJson,
+    LatestDeploymentJson,
+    ObservationsJson,
+    RevisionJson,
+)
+from automation.api_types.rollouts import AbortedRolloutJson, FailureLimitJson, ReplayTestJson, RolloutJson
+from automation.events.configuration import Configuration, FailureLimit
+from automation.events.model import Commit
 from automation.events.scan_policy import Exposure
 from automation.functions import public_access, revisions, texts
 from automation.functions.drift import Drift
@@ -20,7 +34,7 @@ from automation.functions.state import (
 )
 
 
-def describe(state: FunctionState) -> dict[str, Any]:
+def describe(state: FunctionState) -> FunctionJson:
     """Return the whole state as JSON.
 
     Times are RFC 3339 in UTC. Revisions and events are listed newest first.
@@ -28,8 +42,8 @@ def describe(state: FunctionState) -> dict[str, Any]:
     return {
         **state.function.as_json(),
         "phase": state.visible_phase.value,
-        "desired_at": _format_time(state.desired_at),
-        "deleted_at": _format_time(state.deleted_at),
+        "desired_at": _format_optional_time(state.desired_at),
+        "deleted_at": _format_optional_time(state.deleted_at),
         "deleted_revision": state.removed.deployment.number if state.removed and state.deleted_at else None,
         "build": _build(state.build, state) if state.build else None,
         "revision": state.deployment.number if state.deployment else None,
@@ -41,15 +55,16 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "revisions": [_revision(deployment, state) for deployment in reversed(state.deployments)],
         "parked": state.pending_approval.as_json() if state.pending_approval else None,
         "drift": _describe_drift(state.drift) if state.drift else None,
-        "healed_at": _format_time(state.healed_at),
+        "healed_at": _format_optional_time(state.healed_at),
         "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
         "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "events": [_event(handled) for handled in reversed(state.handled)],
+        **ObservationsJson(),  # `LiveStatus` adds these keys.
     }
 
 
-def describe_latest_deployment(state: FunctionState) -> dict[str, Any] | None:
+def describe_latest_deployment(state: FunctionState) -> LatestDeploymentJson | None:
     """Return the author, time and reason of the newest revision, or None if there is none."""
     if state.deployment is None:
         return None
@@ -57,7 +72,7 @@ def describe_latest_deployment(state: FunctionState) -> dict[str, Any] | None:
     return {"at": newest["deployed_at"], "by": newest["by"], "change": texts.change_reason(newest) or None}
 
 
-def describe_aborted_rollout(state: FunctionState) -> dict[str, Any] | None:
+def describe_aborted_rollout(state: FunctionState) -> AbortedRolloutJson | None:
     """Return the deployment that failed and was rolled back, or None if another one has followed."""
     failed, running = state.aborted_deployment, state.deployment
     if failed is None or running is None:
@@ -65,7 +80,7 @@ def describe_aborted_rollout(state: FunctionState) -> dict[str, Any] | None:
     return {"revision": failed.number, "restored": state.original_number(running), "failure": failed.failure}
 
 
-def _build(build: Build, state: FunctionState) -> dict[str, Any]:
+def _build(build: Build, state: FunctionState) -> LatestBuildJson:
     author = next(
         (candidate for candidate in state.authors if candidate.build_id == build.build_id), Author()
     )
@@ -78,9 +93,9 @@ def _build(build: Build, state: FunctionState) -> dict[str, Any]:
         "content_hash": build.content_hash,
         "priority": build.priority,
         "requested_at": _format_time(build.requested_at),
-        "queued_at": _format_time(build.queued_at),
-        "started_at": _format_time(build.started_at),
-        "completed_at": _format_time(build.completed_at),
+        "queued_at": _format_optional_time(build.queued_at),
+        "started_at": _format_optional_time(build.started_at),
+        "completed_at": _format_optional_time(build.completed_at),
         "correlation_id": build.correlation_id,
         "reason": build.reason or None,
         "message": build.message or None,
@@ -92,18 +107,18 @@ def _build(build: Build, state: FunctionState) -> dict[str, Any]:
     }
 
 
-def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
+def _revision(deployment: Deployment, state: FunctionState) -> RevisionJson:
     author = next(
         (candidate for candidate in state.authors if candidate.revision == deployment.number), Author()
     )
-    return {
+    revision: RevisionJson = {
         "revision": deployment.number,
         "image_uri": deployment.image,
         "content_hash": deployment.content_hash or None,
         "build_id": deployment.build_id or None,
         "handler": deployment.handler,
         "runtime": (deployment.content_hash and deployment.spec.runtime) or None,
-        **({"serves": deployment.serves} if deployment.serves else {}),
+        "serves": deployment.serves,
         "deployed_at": _format_time(deployment.deployed_at),
         "event_id": deployment.cause or None,
         "restored": state.original_number(deployment) if deployment.restored else None,
@@ -112,15 +127,28 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "reason": deployment.reason or None,
         "by": author.name or None,
         "approved_by": author.approver or None,
-        "commit": dataclasses.asdict(author.commit) if author.commit else None,
+        "commit": _describe_commit(author.commit) if author.commit else None,
         "knative_revision": deployment.revision or None,
-        "ready_at": _format_time(deployment.ready_at),
+        "ready_at": _format_optional_time(deployment.ready_at),
         "failure": deployment.failure or None,
         "configuration": describe_configuration(deployment.configuration),
     }
+    if not deployment.serves:
+        del revision["serves"]
+    return revision
 
 
-def describe_rollout(rollout: Rollout) -> dict[str, Any]:
+def _describe_commit(commit: Commit) -> CommitJson:
+    return {
+        "id": commit.id,
+        "author": commit.author,
+        "subject": commit.subject,
+        "files": commit.files,
+        "edited": commit.edited,
+    }
+
+
+def describe_rollout(rollout: Rollout) -> RolloutJson:
     """Return the progress of the newest deployment."""
     return {
         "percent": rollout.percent,
@@ -128,13 +156,17 @@ def describe_rollout(rollout: Rollout) -> dict[str, Any]:
         "pause_seconds": rollout.policy.pause_seconds,
         "stable": rollout.stable or None,
         "began_at": _format_time(rollout.began_at),
-        "ready_at": _format_time(rollout.step_at),
-        "failures": dataclasses.asdict(rollout.policy.failures) if rollout.policy.failures else None,
+        "ready_at": _format_optional_time(rollout.step_at),
+        "failures": _describe_failure_limit(rollout.policy.failures) if rollout.policy.failures else None,
         "failure": rollout.failure or None,
     }
 
 
-def describe_replay_test(test: ReplayTest) -> dict[str, Any]:
+def _describe_failure_limit(limit: FailureLimit) -> FailureLimitJson:
+    return {"percent": limit.percent, "min_calls": limit.min_calls, "watch_seconds": limit.watch_seconds}
+
+
+def describe_replay_test(test: ReplayTest) -> ReplayTestJson:
     """Return the progress and the verdict of a replay test."""
     final_status = "rolled_out" if test.revision else "dropped" if test.is_dropped else "waiting"
     return {
@@ -149,22 +181,22 @@ def describe_replay_test(test: ReplayTest) -> dict[str, Any]:
     }
 
 
-def _describe_drift(drift: Drift) -> dict[str, Any]:
+def _describe_drift(drift: Drift) -> DriftJson:
     return {
         "found_at": _format_time(drift.found_at),
         "resources": [resource.as_json() for resource in drift.resources],
     }
 
 
-def _describe_exposure(exposure: Exposure) -> dict[str, Any]:
+def _describe_exposure(exposure: Exposure) -> ExposureJson:
     return {
         "found_at": _format_time(exposure.found_at),
         "image_uri": exposure.image,
-        "findings": [dataclasses.asdict(finding) for finding in exposure.findings],
+        "findings": [finding.as_json() for finding in exposure.findings],
     }
 
 
-def describe_configuration(config: Configuration) -> dict[str, Any]:
+def describe_configuration(config: Configuration) -> ConfigurationJson:
     """Return the fields that the function sets explicitly."""
     document = {name: _to_dicts(value) for name, value in vars(config).items()}
     document["env"] = dict(config.env)
@@ -193,7 +225,7 @@ def _to_dicts(value: Any) -> Any:
     )
 
 
-def _event(handled: HandledEvent) -> dict[str, Any]:
+def _event(handled: HandledEvent) -> HandledEventJson:
     return {
         "id": handled.id,
         "source": handled.source,
@@ -204,5 +236,9 @@ def _event(handled: HandledEvent) -> dict[str, Any]:
     }
 
 
-def _format_time(timestamp: datetime.datetime | None) -> str | None:
-    return timestamp.astimezone(datetime.UTC).isoformat() if timestamp else None
+def _format_time(timestamp: datetime.datetime) -> str:
+    return timestamp.astimezone(datetime.UTC).isoformat()
+
+
+def _format_optional_time(timestamp: datetime.datetime | None) -> str | None:
+    return _format_time(timestamp) if timestamp else None

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from automation.api_types.functions import DriftedPropertyJson, DriftedResourceJson
 from automation.functions.plan_model import Step
 
 MASKED: Final = "[masked]"
@@ -34,7 +35,7 @@ class Property:
     recorded: str = ""
     found: str = ""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> DriftedPropertyJson:
         """Return the fields for events and users."""
         return {
             "path": self.path,
@@ -56,7 +57,7 @@ class DriftedResource:
     properties: tuple[Property, ...] = ()
     """The first properties that differ."""
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> DriftedResourceJson:
         """Return the fields for events and users."""
         properties = [difference.as_json() for difference in self.properties]
         return {"kind": self.kind, "name": self.name, "change": self.change, "properties": properties}

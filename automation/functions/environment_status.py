@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
-from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
+from automation.functions.conditions import Condition, Level, Reason, Remedy
 from automation.functions.remedies import trigger_remedies
 
 _DEPENDENCY_NAMES: Final = {
@@ -27,7 +28,7 @@ class LaggingFunction(NamedTuple):
     error: str = ""
     """Why it cannot get them. Empty while the control plane proceeds by itself."""
 
-    def as_json(self) -> Json:
+    def as_json(self) -> LaggingFunctionJson:
         """Return the fields for the REST API."""
         return {"function": self.name, "error": self.error or None}
 
@@ -52,7 +53,7 @@ class EnvironmentObservations:
     """Orphaned functions, which exist in the cluster but not in the state."""
     lagging: Sequence[LaggingFunction] | None = ()
     """The functions that lag behind the environment's settings, or None if that is not known yet."""
-    failing_tasks: Sequence[Json] = ()
+    failing_tasks: Sequence[Mapping[str, Any]] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0
     poison: int = 0

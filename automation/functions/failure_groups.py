@@ -2,9 +2,12 @@
 
 import datetime
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
+
+from automation.api_types.runs import FrameJson, RunJson
+from automation.api_types.status import SourceLineJson
 
 LOOP_STOPPED: Final = "LOOP_STOPPED"
 """The error code of an event that was not delivered, because the function recurs too often in its chain."""
@@ -15,16 +18,16 @@ _DAY: Final = datetime.timedelta(days=1)
 class FailureGroup:
     """One error, and the invocations that failed with it."""
 
-    runs: Sequence[Mapping[str, Any]]
+    runs: Sequence[RunJson]
     """Newest first."""
 
     @property
-    def last(self) -> Mapping[str, Any]:
+    def last(self) -> RunJson:
         """The newest run."""
         return self.runs[0]
 
     @property
-    def typical(self) -> Mapping[str, Any]:
+    def typical(self) -> RunJson:
         """The newest run with the most frequent message."""
         counts = Counter(map(message_of, self.runs))
         return max(self.runs, key=lambda run: counts[message_of(run)])
@@ -65,7 +68,7 @@ class FailureGroup:
         return min(str(run["first_failed_at"] or run["began_at"]) for run in self.runs)
 
     @property
-    def calls(self) -> Sequence[Mapping[str, Any]]:
+    def calls(self) -> Sequence[RunJson]:
         """The runs that can be retried together. Jobs are excluded because they take long."""
         return [run for run in self.runs if run["kind"] == "call"]
 
@@ -81,30 +84,28 @@ class FailureGroup:
         return min(filter(None, revisions), default=None)
 
 
-def group_failures(
-    runs: Iterable[Mapping[str, Any]], states: Container[str] = ("failed",)
-) -> list[FailureGroup]:
+def group_failures(runs: Iterable[RunJson], states: Container[str] = ("failed",)) -> list[FailureGroup]:
     """Group the runs that are in these states by error. Runs and groups are ordered newest first."""
-    groups: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    groups: dict[tuple[str, str], list[RunJson]] = {}
     for run in runs:
         if run["state"] in states:
             groups.setdefault(_group_key(run), []).append(run)
     return [FailureGroup(group) for group in groups.values()]
 
 
-def _group_key(run: Mapping[str, Any]) -> tuple[str, str]:
+def _group_key(run: RunJson) -> tuple[str, str]:
     """Return an error's class and location. The text after the class varies with the data."""
     message, location = message_of(run), location_of(run)
     return (message.partition(":")[0] if location else message), location
 
 
-def was_rejected(run: Mapping[str, Any]) -> bool:
+def was_rejected(run: RunJson) -> bool:
     """Return whether an invocation never reached the handler, because its input was invalid."""
-    error = run["error"] or {}
+    error = run["error"]
     return error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
 
 
-def may_recur(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
+def may_recur(run: RunJson, serving: Container[int | None], now: datetime.datetime) -> bool:
     """Return whether a failure may recur: it is from the last day, on a revision that serves traffic."""
     return (
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
@@ -114,24 +115,29 @@ def may_recur(run: Mapping[str, Any], serving: Container[int], now: datetime.dat
     )
 
 
-def is_stopped_loop(run: Mapping[str, Any]) -> bool:
+def is_stopped_loop(run: RunJson) -> bool:
     """Return whether a run's event never reached the function, because it belongs to a loop."""
-    return (run["error"] or {}).get("code") == LOOP_STOPPED
+    return run["error"].get("code") == LOOP_STOPPED
 
 
-def message_of(run: Mapping[str, Any]) -> str:
+def message_of(run: RunJson) -> str:
     """Return the first line of a run's error."""
-    error = run["error"] or {}
+    error = run["error"]
     return str(error.get("message") or error.get("code") or "Unknown error").strip().partition("\n")[0]
 
 
-def frame_of(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
+def frame_of(run: RunJson) -> FrameJson | None:
     """Return the innermost stack frame in the function's own code, or None."""
-    frames = (run["error"] or {}).get("frames") or ()
+    frames = run["error"].get("frames") or ()
     return frames[-1] if frames else None
 
 
-def location_of(run: Mapping[str, Any]) -> str:
+def location_of(run: RunJson) -> str:
     """Format the innermost frame in the function's own code, such as `prices.py, line 14`."""
     frame = frame_of(run)
-    return f"{frame['file']}, line {frame['line']}" if frame else ""
+    return format_location(frame) if frame else ""
+
+
+def format_location(location: SourceLineJson) -> str:
+    """Format a line of the function's own code."""
+    return f"{location['file']}, line {location['line']}"

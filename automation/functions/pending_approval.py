@@ -4,6 +4,7 @@ import datetime
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from automation.api_types.plans import PendingApprovalJson
 from automation.functions.compat_plan_lines import summarize_plan_line
 
 
@@ -42,7 +43,7 @@ class PendingApproval:
     summary: tuple[str, ...] = ()
     """The plan's summary lines. Empty if an older version recorded it."""
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> PendingApprovalJson:
         """Return the user-facing fields. Times are RFC 3339 in UTC."""
         return {
             "plan_id": self.plan_id,

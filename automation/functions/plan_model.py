@@ -9,6 +9,14 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
 
+from automation.api_types.plans import (
+    CodeChangeJson,
+    DemandJson,
+    DifferenceJson,
+    FileChangeJson,
+    PlanJson,
+    PlanStepJson,
+)
 from automation.events.job_limits import JobLimits
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
@@ -33,7 +41,7 @@ class Demand:
         """Cost per month in US dollars."""
         return HOURS_IN_A_MONTH * (self.cores * CORE_HOUR + self.gib * GIB_HOUR)
 
-    def as_json(self) -> dict[str, float]:
+    def as_json(self) -> DemandJson:
         """Return the fields of a plan's JSON."""
         return {
             "cores": round(self.cores, 3),
@@ -81,7 +89,7 @@ class Difference:
     replaces: bool = False
     """Whether the change replaces the resource."""
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> DifferenceJson:
         """Return the fields of a plan's JSON."""
         return {"path": self.path, "before": self.before, "after": self.after, "replaces": self.replaces}
 
@@ -116,17 +124,22 @@ class Step:
         """Whether an object is deleted or replaced. Build Jobs are excluded, because that is routine."""
         return self.op in ("replace", "delete") and self.kind != "Job"
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> PlanStepJson:
         """Return the step as JSON, with all inputs for a new resource, or else the differences."""
-        return {
+        step: PlanStepJson = {
             "op": self.op,
             "type": self.type,
             "name": self.name,
             "id": self.id or object_name(self.after),
-            **({"reason": self.reason} if self.reason else {}),
-            **({"after": self.after} if not self.before else {}),
+            "reason": self.reason,
+            "after": self.after,
             "differences": [difference.as_json() for difference in self.differences],
         }
+        if not self.reason:
+            del step["reason"]
+        if self.before:
+            del step["after"]
+        return step
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -189,16 +202,17 @@ class Plan:
         after.update(self.restored_rights)
         return tuple(sorted(after - before, key=str)), tuple(sorted(before - after, key=str))
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> PlanJson:
         """Return the steps, their counts, the demand, and the permissions gained and lost."""
         gained, lost = self.rights
+        before, after = self.demand
         return {
             "base_version": self.version,
             "changes": self.counts,
             "steps": [step.as_json() for step in self.steps],
             "demand": {
-                name: demand and demand.as_json()
-                for name, demand in zip(("before", "after"), self.demand, strict=True)
+                "before": before.as_json() if before else None,
+                "after": after.as_json() if after else None,
             },
             "rights_gained": list(map(str, gained)),
             "rights_lost": list(map(str, lost)),
@@ -240,15 +254,22 @@ class CodeChange:
     unknown: str = ""
     """Why the files could not be compared. Empty if they were compared."""
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> CodeChangeJson:
         """Return the fields of a plan's JSON."""
-        files, budget = [], _MAX_DIFF_CHARACTERS
+        files, budget = list[FileChangeJson](), _MAX_DIFF_CHARACTERS
         for file_change in self.files:
             size = sum(map(len, file_change.lines or ()))
             diff = None if file_change.lines is None or size > budget else list(file_change.lines)
             budget -= size if diff else 0
-            counts = {"added": file_change.added, "removed": file_change.removed}
-            files.append({"path": file_change.path, "change": file_change.change, **counts, "lines": diff})
+            files.append(
+                {
+                    "path": file_change.path,
+                    "change": file_change.change,
+                    "added": file_change.added,
+                    "removed": file_change.removed,
+                    "lines": diff,
+                }
+            )
         return {
             "compared_with": self.since or None,
             "files": None if self.unknown else files,

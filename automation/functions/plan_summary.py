@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from automation.api_types.plans import SummaryLineJson
 from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
 from automation.events.configuration_summary import describe_secret
@@ -40,7 +41,7 @@ class SummaryLine:
     attention: bool = False
     """Whether the approver should pay attention to it."""
 
-    def as_json(self) -> dict[str, object]:
+    def as_json(self) -> SummaryLineJson:
         """Return the fields of a plan's JSON."""
         return {"about": self.about, "text": self.text, "attention": self.attention}
 

@@ -2,8 +2,9 @@
 
 import math
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final, Literal
 
+from automation.api_types.functions import FunctionSummaryJson, QuotaUsageJson
 from automation.events.configuration import Configuration
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.program import resource_args
@@ -13,7 +14,8 @@ from components.manifests.function import FunctionArgs
 from components.settings.tenant_quotas import MIB, Quota
 
 PUBLIC_INSTANCES_FIELD: Final = "public_instances"
-_LIST_FIELDS: Final = {
+_ListField = Literal["max_instances", "public_instances", "max_cpu_millicores", "max_memory_mib"]
+_LIST_FIELDS: Final[Mapping[Quota, _ListField]] = {
     Quota.INSTANCES: "max_instances",
     Quota.PUBLIC_INSTANCES: PUBLIC_INSTANCES_FIELD,
     Quota.CPU: "max_cpu_millicores",
@@ -40,13 +42,16 @@ def usage_of_requests(cores: float, memory_bytes: float, count: int = 1) -> dict
     return {Quota.CPU: count * round(1000 * cores), Quota.MEMORY: count * math.ceil(memory_bytes / MIB)}
 
 
-def to_list_fields(state: FunctionState) -> dict[str, int]:
+def to_list_fields(state: FunctionState) -> QuotaUsageJson:
     """Return the fields of a function's list entry that report its usage."""
-    usage = usage_of(state)
-    return {field: usage[quota] for quota, field in _LIST_FIELDS.items() if usage.get(quota)}
+    usage, fields = usage_of(state), QuotaUsageJson()
+    for quota, field in _LIST_FIELDS.items():
+        if usage.get(quota):
+            fields[field] = usage[quota]
+    return fields
 
 
-def from_list_entry(entry: Mapping[str, Any]) -> dict[str, int]:
+def from_list_entry(entry: FunctionSummaryJson) -> dict[str, int]:
     """Return the usage that a function's list entry reports."""
     usage: dict[str, int] = {quota: entry[field] for quota, field in _LIST_FIELDS.items() if field in entry}
     return usage | _count_function(entry["third_party_id"]) if usage else {}

@@ -3,8 +3,10 @@
 import re
 from typing import Final
 
+from automation.api_types.builds import LatestBuildJson
+from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.functions import texts
-from automation.functions.conditions import Json, Remedy
+from automation.functions.conditions import Remedy
 
 _MISSING_SECRET: Final = re.compile(
     r'secret "(?P<secret>[^"]+)" not found'
@@ -12,7 +14,7 @@ _MISSING_SECRET: Final = re.compile(
 )
 
 
-def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
+def secret_remedies(description: FunctionJson, number: int | None, failure: str) -> tuple[Remedy, ...]:
     """Return the commands that set the Secrets that the kubelet reports as missing.
 
     The control plane does not look up the Secrets that a function references.
@@ -21,7 +23,8 @@ def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remed
     if missing is None:
         return ()
     secret, key = missing["secret"] or missing["of_key"], missing["key"]
-    variables = revision_entry(description, number).get("configuration", {}).get("secrets", ())
+    revision = revision_entry(description, number)
+    variables = revision.get("configuration", {}).get("secrets", ()) if revision else ()
     keys = (
         [key]
         if key
@@ -33,7 +36,7 @@ def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remed
     )
 
 
-def promotions(description: Json) -> list[Remedy]:
+def promotions(description: FunctionJson) -> list[Remedy]:
     """Return the remedies that promote the newest revision to its next step and to all traffic."""
     options_by_percent = {
         texts.next_traffic_percent(description["rollout"]): ("", ""),
@@ -50,35 +53,35 @@ def promotions(description: Json) -> list[Remedy]:
     ]
 
 
-def rollback_remedies(description: Json) -> tuple[Remedy, ...]:
+def rollback_remedies(description: FunctionJson) -> tuple[Remedy, ...]:
     """Return the remedy that does what a default rollback does, if there is a revision to return to."""
     number = texts.rollback_revision(description)
     return (rollback_remedy(description, number, f"Roll back to revision {number}"),) if number else ()
 
 
-def rollback_remedy(description: Json, number: int, label: str) -> Remedy:
+def rollback_remedy(description: FunctionJson, number: int | None, label: str) -> Remedy:
     """Return the remedy that rolls back to this revision."""
     command = f"rollback {function_name(description)} {number}"
     return Remedy(label=label, command=command, event="command.function.rollback", data={"revision": number})
 
 
-def build_log_remedy(build: Json) -> Remedy:
+def build_log_remedy(build: LatestBuildJson) -> Remedy:
     """Return the remedy that shows a build's log."""
     build_id = build["build_id"]
     return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
 
 
-def edit_code_remedy(description: Json) -> Remedy:
+def edit_code_remedy(description: FunctionJson) -> Remedy:
     """Return the remedy that opens the function's code in the console."""
     return Remedy(label="Edit the code", page=f"functions/{function_name(description)}/code")
 
 
-def revision_entry(description: Json, number: int | None) -> Json:
-    """Return a revision's entry in the description, or an empty one."""
-    return next((entry for entry in description["revisions"] if entry["revision"] == number), {})
+def revision_entry(description: FunctionJson, number: int | None) -> RevisionJson | None:
+    """Return a revision's entry in the description, or None."""
+    return next((entry for entry in description["revisions"] if entry["revision"] == number), None)
 
 
-def function_name(description: Json) -> str:
+def function_name(description: FunctionJson) -> str:
     """Return the function's name as `tenant/function`."""
     return f"{description['third_party_id']}/{description['parser_id']}"
 

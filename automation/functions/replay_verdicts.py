@@ -5,8 +5,9 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.rollouts import VerdictJson
 from automation.functions.error_texts import NOT_RUN_PREFIX, NOT_RUN_PREFIXES, error_class
 from monitor.trial.comparison import DIFFERS, FAILS, FIXED, SAME, UNJUDGED
 
@@ -81,7 +82,7 @@ class Verdict:
         )
         return sentence + (f"; it is slower: {self.slower}" if self.slower else "")
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> VerdictJson:
         """Return the verdict as JSON for the REST API."""
         return {"text": self.text, "calls": {kind: self._count(kind) for kind in _PHRASES}}
 

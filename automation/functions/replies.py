@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from automation.api_types.plans import ConfigurationChangeJson, PlanJson
 from automation.events.configuration import (
     HANDLER_EVENT,
     MIXED_EVENT_CONFIGURATION,
@@ -345,24 +346,23 @@ def planned(
     meta: EventMeta, before: FunctionState, after: FunctionState, plan: Plan, plan_id: str, reply: Reply
 ) -> Reply:
     """Reply to a dry run with the plan, and with the reply that the event would get."""
-    contents = plan.as_json()
-    configured = {
+    configured: ConfigurationChangeJson = {
         "before": describe_configuration(before.configuration),
         "after": describe_configuration(after.configuration),
     }
     counts = ", ".join(f"{count} to {op}" for op, count in plan.counts.items()) or "no changes"
+    fields: PlanJson = {
+        "event_id": meta.id,
+        "plan_id": plan_id,
+        "phase_before": before.phase.value,
+        "phase_after": after.phase.value,
+        "configuration": configured if configured["before"] != configured["after"] else None,
+    }
+    predicted = {"status": reply.status, "message": reply.message, **reply.fields}
     return Reply(
         status="planned",
         message=f"{meta.type} would return status {reply.status}: {counts}; approve it with planid {plan_id}",
-        fields={
-            "event_id": meta.id,
-            "plan_id": plan_id,
-            "phase_before": before.phase.value,
-            "phase_after": after.phase.value,
-            "configuration": configured if configured["before"] != configured["after"] else None,
-            "reply": {"status": reply.status, "message": reply.message, **reply.fields},
-            **contents,
-        },
+        fields={**fields, "reply": predicted, **plan.as_json()},
         kind=PLAN,
     )
 
@@ -374,8 +374,8 @@ def planned_notice(event: Notice) -> Reply:
 
 def nothing_planned(message: str) -> Reply:
     """Reply to a dry run of an event that changes no function."""
-    fields: dict[str, object] = {"summary": [], "changes": {}, "steps": []}
-    return Reply(status="planned", message=message, fields=fields, kind=PLAN)
+    fields: PlanJson = {"summary": [], "changes": {}, "steps": []}
+    return Reply(status="planned", message=message, fields=dict(fields), kind=PLAN)
 
 
 def cancelled(state: FunctionState, build: Build) -> Reply:

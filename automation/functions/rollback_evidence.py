@@ -8,8 +8,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.runs import RunJson
 from automation.functions import texts
-from automation.functions.conditions import Json
 from automation.functions.failure_groups import FailureGroup, message_of
 
 _WEB_REQUEST: Final = re.compile(r"(?P<request>[A-Z]+ /.*?)(?: (?P<status>\d{3}))?")
@@ -35,10 +36,12 @@ class Outcome(NamedTuple):
     """The error's class. Empty if the invocation succeeded."""
 
 
-def count_outcomes(runs: Iterable[Json]) -> Counter[Outcome]:
+def count_outcomes(runs: Iterable[RunJson]) -> Counter[Outcome]:
     """Count the runs that succeeded at once or failed, on a known revision."""
     outcomes = Counter[Outcome]()
-    for run in (run for run in runs if run["revision"]):
+    for run in runs:
+        if not run["revision"]:
+            continue
         if run["state"] == "failed":
             outcomes[Outcome(run["revision"], _input_of(run), _error_class(run))] += 1
         elif _has_succeeded(run):
@@ -46,7 +49,7 @@ def count_outcomes(runs: Iterable[Json]) -> Counter[Outcome]:
     return outcomes
 
 
-def count_evidence(description: Json, failure: FailureGroup, outcomes: Mapping[Outcome, int]) -> int:
+def count_evidence(description: FunctionJson, failure: FailureGroup, outcomes: Mapping[Outcome, int]) -> int:
     """Return how many comparable invocations the target of a default rollback handled successfully.
 
     The result is 0 if the target also had this error, or if the error began with a restart.
@@ -73,7 +76,7 @@ def count_evidence(description: Json, failure: FailureGroup, outcomes: Mapping[O
     return sum(successes[number] for number in copies_of(target, successes))
 
 
-def _has_succeeded(run: Json) -> bool:
+def _has_succeeded(run: RunJson) -> bool:
     # A run that succeeded on a retry has the revision on which it failed.
     if run["state"] != "succeeded" or run["first_revision"]:
         return False
@@ -82,12 +85,12 @@ def _has_succeeded(run: Json) -> bool:
     return not (request and int(request["status"] or 0) >= _MIN_ERROR_STATUS)
 
 
-def _input_of(run: Json) -> Input:
+def _input_of(run: RunJson) -> Input:
     request = _WEB_REQUEST.fullmatch(run["event"]["subject"] or "")
     event_type = texts.short_event_type(run["event"]["type"])
     return Input(run["kind"], event_type, request["request"] if request else "")
 
 
-def _error_class(run: Json) -> str:
+def _error_class(run: RunJson) -> str:
     """Return the start of a run's error message. The invocation history has no stack traces."""
     return message_of(run).partition(":")[0] or "Error"

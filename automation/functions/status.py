@@ -7,16 +7,19 @@ show what `status_of` returns. Its input is a function's description, plus live 
 import datetime
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from shlex import quote
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import AddressProblemJson, FunctionJson
+from automation.api_types.rollouts import ReplayTestJson, RolloutJson
+from automation.api_types.runs import RunJson, StepJson
+from automation.api_types.status import StatusJson
 from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import (
     ADDRESS_REASONS,
     Condition,
-    Json,
     Level,
     Reason,
     Remedy,
@@ -50,7 +53,7 @@ class Observed:
     """Live observations of a function, in addition to its description. Unobserved fields are empty."""
 
     now: datetime.datetime | None = None
-    failed: Sequence[Json] = ()
+    failed: Sequence[RunJson] = ()
     """Its latest failed runs, newest first."""
     has_more: bool = False
     """Whether there are more failed runs."""
@@ -58,7 +61,7 @@ class Observed:
     """Why its failed runs could not be read."""
     outcomes: Mapping[Outcome, int] = field(default_factory=dict)
     """How its revisions handled their recent invocations. Needed only if `may_advise_rollback`."""
-    asking: Sequence[tuple[str, Json]] = ()
+    asking: Sequence[tuple[str, StepJson]] = ()
     """Durable runs that wait for a callback, each with its callback step."""
     undelivered: str = ""
     """Why events are not delivered to the function."""
@@ -88,16 +91,16 @@ class Status:
         failure = self.first(Reason.REVISION_FAILED, Reason.BUILD_FAILED, Reason.GIVEN_UP)
         return "" if failure is None else failure.line if failure.reason is Reason.GIVEN_UP else failure.cause
 
-    def as_json(self) -> dict[str, Any]:
+    def as_json(self) -> StatusJson:
         """Return the status as JSON for the REST API."""
-        return {
-            "state": self.state,
-            "conditions": [condition.as_json() for condition in self.conditions],
-            **({"backlog": asdict(self.backlog)} if self.backlog else {}),
-        }
+        conditions = [condition.as_json() for condition in self.conditions]
+        status: StatusJson = {"state": self.state, "conditions": conditions}
+        if self.backlog:
+            status["backlog"] = self.backlog.as_json()
+        return status
 
 
-def status_of(description: Json, observed: Observed | None = None) -> Status:
+def status_of(description: FunctionJson, observed: Observed | None = None) -> Status:
     """Return a function's status from its description."""
     observed = observed or Observed()
     if description["phase"] == "deleted":
@@ -117,7 +120,7 @@ def status_of(description: Json, observed: Observed | None = None) -> Status:
     return Status(_state(description["phase"], conditions), tuple(conditions), observed.backlog)
 
 
-def may_advise_rollback(description: Json, condition: Condition | None) -> bool:
+def may_advise_rollback(description: FunctionJson, condition: Condition | None) -> bool:
     """Return whether a condition is about failed invocations that began with the newest deployment."""
     return bool(
         condition
@@ -127,14 +130,15 @@ def may_advise_rollback(description: Json, condition: Condition | None) -> bool:
     )
 
 
-def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any]:
+def add_address_problem(status: StatusJson, name: str, problem: AddressProblemJson) -> StatusJson:
     """Return a status as JSON, as `status_of` would if the description had this `address_problem`.
 
     Lists cache the status of each record, and read the addresses of a whole page afterwards.
     """
     added = _address_condition(name, problem)
     conditions = sorted(
-        [*status["conditions"], added.as_json()], key=lambda condition: [*Level].index(condition["level"])
+        [*status["conditions"], added.as_json()],
+        key=lambda condition: [*Level].index(Level(condition["level"])),
     )
     return {"state": _state(status["state"], [added]), "conditions": conditions}
 
@@ -146,7 +150,7 @@ def _state(phase: str, conditions: Sequence[Condition]) -> str:
     return FAILING if is_failing and phase == "ready" else phase
 
 
-def _address_condition(name: str, problem: Json) -> Condition:
+def _address_condition(name: str, problem: AddressProblemJson) -> Condition:
     """Return the condition for an unready public address. It is not a revision's fault."""
     waits_for_certificate = problem["waits_for_certificate"]
     watch = Remedy(label="Watch the function", command=f"get {name} --watch")
@@ -164,18 +168,18 @@ def _address_condition(name: str, problem: Json) -> Condition:
 
 
 def deployment_outcome(
-    description: Json, revision: int | None, build: str = "", replay_test: str = ""
+    description: FunctionJson, revision: int | None, build: str = "", replay_test: str = ""
 ) -> Condition | None:
     """Return the condition of one deployment, or None if it is ready.
 
     The deployment is identified by its revision, its build or its replay test. The default is the newest one.
     A restart continues a deployment, so the restart's condition is the result.
     """
-    status, name, latest = status_of(description), function_name(description), description["build"] or {}
+    status, name, latest = status_of(description), function_name(description), description["build"]
     if description["phase"] == "deleted":
         return _deletion_condition(description)
     test = matching_replay_test(description, build, replay_test)
-    if (test or replay_test) and not (revision := test.get("revision")):
+    if (test or replay_test) and not (revision := test.get("revision") if test else None):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
         return test_condition or _superseded_condition(
             None, f"your replay test of {name} was aborted", f"get {name}"
@@ -184,21 +188,28 @@ def deployment_outcome(
         entry["revision"] for entry in description["revisions"] if build and entry["build_id"] == build
     )
     # Build IDs may repeat, so an earlier revision must not be attributed to a build that has not succeeded.
-    if latest.get("build_id") != build or latest["status"] == "succeeded":
+    if not latest or latest.get("build_id") != build or latest["status"] == "succeeded":
         revision = revision or next(build_revisions, None)
     if revision is None:
-        if build and latest.get("build_id") != build:
+        if build and not (latest and latest.get("build_id") == build):
             return _superseded_condition(
-                latest.get("by"), f"your build of {name} was aborted", f"get {name} --watch"
+                latest.get("by") if latest else None,
+                f"your build of {name} was aborted",
+                f"get {name} --watch",
             )
-        if latest.get("status") == "cancelled":
+        if latest and latest.get("status") == "cancelled":
             reason = latest["message"] or latest["reason"] or ""
             return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=reason)
         if build_condition := status.first(Reason.BUILD_FAILED, Reason.BUILDING):
             return build_condition
+    aborted_rollout = description["given_up"]
     awaited, newest, given_up = (
         texts.deployed_revision(description, number)
-        for number in (revision, description["revision"], (description["given_up"] or {}).get("revision"))
+        for number in (
+            revision,
+            description["revision"],
+            aborted_rollout.get("revision") if aborted_rollout else None,
+        )
     )
     if revision is None or awaited == given_up:
         if aborted := status.first(Reason.GIVEN_UP):
@@ -211,26 +222,33 @@ def deployment_outcome(
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
 
 
-def matching_replay_test(description: Json, build: str, replay_test: str) -> Json:
-    """Return a function's latest replay test if it has this ID or build, or else an empty one."""
-    test, latest = description.get("trial") or {}, description["build"] or {}
-    is_built = build and test.get("build_id") == build and latest.get("status") == "succeeded"
-    return test if is_built or (replay_test and test.get("id") == replay_test) else {}
+def matching_replay_test(description: FunctionJson, build: str, replay_test: str) -> ReplayTestJson | None:
+    """Return a function's latest replay test if it has this ID or build, or else None."""
+    test, latest = description.get("trial"), description["build"]
+    if not test:
+        return None
+    is_built = build and test.get("build_id") == build and latest and latest.get("status") == "succeeded"
+    return test if is_built or (replay_test and test.get("id") == replay_test) else None
 
 
-def _deployed_by(description: Json, number: int | None) -> str | None:
+def _deployed_by(description: FunctionJson, number: int | None) -> str | None:
     """Return who deployed a revision's code and settings, whoever restarted it later."""
-    return revision_entry(description, texts.deployed_revision(description, number)).get("by")
+    return _author_of(description, texts.deployed_revision(description, number))
 
 
-def _restart_note(description: Json, number: int) -> str:
+def _author_of(description: FunctionJson, number: int | None) -> str | None:
+    revision = revision_entry(description, number)
+    return revision.get("by") if revision else None
+
+
+def _restart_note(description: FunctionJson, number: int | None) -> str:
     deployment = texts.deployed_revision(description, number)
     return "" if deployment == number else f"Revision {number} is a restart of revision {deployment}."
 
 
-def _replay_test_conditions(description: Json) -> Iterator[Condition]:
-    replay_test, name = description.get("trial") or {}, function_name(description)
-    if replay_test.get("status") not in ("running", "waiting"):
+def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
+    replay_test, name = description.get("trial"), function_name(description)
+    if not replay_test or replay_test.get("status") not in ("running", "waiting"):
         return
     promote = Remedy(
         label="Promote",
@@ -257,7 +275,7 @@ def _replay_test_conditions(description: Json) -> Iterator[Condition]:
     )
 
 
-def _deleted_conditions(description: Json) -> Iterator[Condition]:
+def _deleted_conditions(description: FunctionJson) -> Iterator[Condition]:
     if number := description.get("deleted_revision"):
         yield Condition(
             reason=Reason.DELETED,
@@ -268,7 +286,7 @@ def _deleted_conditions(description: Json) -> Iterator[Condition]:
         )
 
 
-def _deletion_condition(description: Json) -> Condition:
+def _deletion_condition(description: FunctionJson) -> Condition:
     """Return the outcome of a deployment whose function is gone, for example because its stage expired."""
     reasons = (event["reason"] for event in description["events"] if event["type"].endswith("service.delete"))
     return Condition(
@@ -290,19 +308,21 @@ def _superseded_condition(by: str | None, cause: str, command: str) -> Condition
     )
 
 
-def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
-    rollout, build = description["rollout"] or {}, description["build"] or {}
-    if rollout.get("failure"):
+def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
+    rollout, build = description["rollout"], description["build"]
+    if rollout and (failure := rollout.get("failure")):
         title, rollback = f"Revision {description['revision']} failed", rollback_remedies(description)
         failed = _revision_failure(
-            description, description["revision"], Reason.REVISION_FAILED, title, rollout["failure"]
+            description, description["revision"], Reason.REVISION_FAILED, title, failure
         )
         # A missing secret is the cause, so storing it comes before a rollback.
-        set_secrets = secret_remedies(description, description["revision"], rollout["failure"])
+        set_secrets = secret_remedies(description, description["revision"], failure)
         remedies = (*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies)
         # Code and settings that started before a restart are not the reason why they fail to start now.
         yield (
-            replace(failed, by=None) if _was_ready_before(description) else replace(failed, remedies=remedies)
+            replace(failed, by=None)
+            if _was_ready_before(description, rollout)
+            else replace(failed, remedies=remedies)
         )
     if observed.is_missing:
         yield Condition(
@@ -326,7 +346,7 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
             cause=observed.failures_error,
             remedies=(Remedy(label="Check the environment", command="doctor", page="platform"),),
         )
-    if build.get("status") == "failed":
+    if build and build.get("status") == "failed":
         yield Condition(
             reason=Reason.BUILD_FAILED,
             title="The last build failed",
@@ -345,9 +365,9 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
         yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
 
 
-def _was_ready_before(description: Json) -> bool:
+def _was_ready_before(description: FunctionJson, rollout: RolloutJson) -> bool:
     """Return whether the newest revision is starting a deployment that had been ready before."""
-    if description["rollout"]["ready_at"]:
+    if rollout["ready_at"]:
         return False
     deployment = texts.deployed_revision(description, description["revision"])
     return texts.is_replacing_instances(description) or any(
@@ -356,7 +376,9 @@ def _was_ready_before(description: Json) -> bool:
     )
 
 
-def _revision_failure(description: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
+def _revision_failure(
+    description: FunctionJson, number: int | None, reason: Reason, title: str, failure: str
+) -> Condition:
     """Return the condition for a revision that did not start."""
     revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
     was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
@@ -366,7 +388,7 @@ def _revision_failure(description: Json, number: int, reason: Reason, title: str
         title=title,
         cause=failure,
         note=_restart_note(description, number),
-        since=revision.get("deployed_at"),
+        since=revision.get("deployed_at") if revision else None,
         revision=number,
         by=_deployed_by(description, number),
         place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
@@ -377,7 +399,7 @@ def _revision_failure(description: Json, number: int, reason: Reason, title: str
     )
 
 
-def _failed_invocation_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+def _failed_invocation_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
     rollout, serving = description["rollout"], {description["revision"]}
     # otherwise a new revision is about to take over
     if not rollout or rollout["ready_at"] or rollout["failure"]:
@@ -422,7 +444,7 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
         else "",
         since=occurrences.began_at,
         revision=since,
-        by=revision_entry(description, since).get("by"),
+        by=_author_of(description, since),
         place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,
         remedies=(view_last, edit_code_remedy(description)),
     )
@@ -438,7 +460,7 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     yield condition
 
 
-def _loop_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
+def _loop_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
     """Report a loop that was stopped since the function last changed, because a change may have ended it."""
     stopped = [
         run
@@ -464,8 +486,8 @@ def _loop_conditions(description: Json, observed: Observed) -> Iterator[Conditio
     )
 
 
-def _decision_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
-    rollout, pending_approval = description["rollout"] or {}, description["parked"]
+def _decision_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
+    rollout, pending_approval = description["rollout"], description["parked"]
     if pending_approval:
         plan, by = pending_approval["plan_id"], pending_approval.get("parked_by")
         yield Condition(
@@ -489,6 +511,8 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             since=step["began_at"],
             remedies=(Remedy(label="Respond to the run", command=command, page=f"runs/{run}"),),
         )
+    if not rollout:
+        return
     is_canary = rollout.get("ready_at") and 0 < rollout["percent"] < 100
     if is_canary and not (rollout["pause_seconds"] or rollout["failure"]):
         yield Condition(
@@ -502,7 +526,7 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
         )
 
 
-def _risk_conditions(description: Json) -> Iterator[Condition]:
+def _risk_conditions(description: FunctionJson) -> Iterator[Condition]:
     name = function_name(description)
     rebuild = Remedy(
         label="Rebuild", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
@@ -543,9 +567,9 @@ def _risk_conditions(description: Json) -> Iterator[Condition]:
         )
 
 
-def _progress_conditions(description: Json) -> Iterator[Condition]:
-    rollout, build = description["rollout"] or {}, description["build"] or {}
-    if build.get("status") in ("queued", "running"):
+def _progress_conditions(description: FunctionJson) -> Iterator[Condition]:
+    rollout, build = description["rollout"], description["build"]
+    if build and build.get("status") in ("queued", "running"):
         queue = build.get("queue")
         position = f"position {queue['position']} of {queue['waiting']} in the queue" if queue else ""
         yield Condition(

@@ -7,6 +7,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson, RevisionJson
+from automation.api_types.plans import PlanJson
+from automation.api_types.rollouts import RolloutJson
 from components import naming, stages
 
 SHORT_RUN_ID_LENGTH: Final = 8
@@ -25,7 +28,7 @@ _AUTOMATIC_ROLLBACK_PREFIX: Final = "rollout-of-"
 """Prefix of the cause of a revision that the platform restored automatically."""
 
 
-def secret_references(description: Mapping[str, Any]) -> list[str]:
+def secret_references(description: FunctionJson) -> list[str]:
     """Return `SECRET/KEY` for the variables of the newest revision, and of one that still has traffic."""
     if description["phase"] == "deleted":
         return []
@@ -75,7 +78,7 @@ def modernize_command(command: str) -> str:
     return re.sub(r"(?<= )--(?:try|trial)(?!\S)", "--replay-test", command)
 
 
-def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
+def describe_rollout_traffic(rollout: RolloutJson | None) -> str:
     """Describe the newest revision's traffic, as the rest of a sentence."""
     if rollout is None:
         return "receives all traffic"
@@ -96,17 +99,17 @@ def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
     )
 
 
-def next_traffic_percent(rollout: Mapping[str, Any] | None) -> int:
+def next_traffic_percent(rollout: RolloutJson | None) -> int:
     """Return the newest revision's traffic percentage after its next step."""
     return (*_traffic_steps(rollout)[1:], 100)[0] if rollout else 100
 
 
-def _traffic_steps(rollout: Mapping[str, Any]) -> list[int]:
+def _traffic_steps(rollout: RolloutJson) -> list[int]:
     """Return a rollout's current and later percentages. One at 0% takes its first step once it is ready."""
     return [percent for percent in (rollout["percent"], *rollout["steps"], 100) if percent]
 
 
-def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
+def describe_revision_traffic(description: FunctionJson, revision: RevisionJson) -> str:
     """Describe the traffic of any revision, as `describe_rollout_traffic` does for the newest."""
     if revision["failure"]:
         return "was aborted"
@@ -134,12 +137,13 @@ def abbreviate(names: Sequence[str], limit: int = 5) -> str:
     return ", ".join(names[:limit]) + (f" and {remaining} more" if remaining > 0 else "")
 
 
-def change_reason(revision: Mapping[str, Any]) -> str:
+def change_reason(revision: RevisionJson) -> str:
     """Return why a revision was deployed: the sender's reason, or else its commit's subject."""
-    return str(revision["reason"] or (revision.get("commit") or {}).get("subject") or "")
+    commit = revision.get("commit")
+    return revision["reason"] or (commit.get("subject") if commit else "") or ""
 
 
-def format_commit(revision: Mapping[str, Any]) -> str:
+def format_commit(revision: RevisionJson) -> str:
     """Format the commit of a revision's code, such as `a1b2c3d, 2 files`. Empty if unknown."""
     commit_info = revision.get("commit")
     if not commit_info:
@@ -149,7 +153,7 @@ def format_commit(revision: Mapping[str, Any]) -> str:
     return str(commit_info["id"])[:7] + (" with uncommitted changes" if commit_info["edited"] else files)
 
 
-def traffic_percent(description: Mapping[str, Any], revision: Mapping[str, Any]) -> int:
+def traffic_percent(description: FunctionJson, revision: RevisionJson) -> int:
     """Return the percentage of a function's traffic that one of its revisions receives."""
     rollout = description["rollout"]
     newest = 100 if rollout is None else rollout["percent"] if rollout["ready_at"] else 0
@@ -182,7 +186,7 @@ _ACTIONS_BY_KIND: Final = {
 """The action that each kind of event requests, except for deployments."""
 
 
-def describe_intent(event_type: str, plan: Mapping[str, Any] | None, name: str = "") -> str:
+def describe_intent(event_type: str, plan: PlanJson | None, name: str = "") -> str:
     """Describe the action that an event requests, with the function's name if it is given.
 
     `plan` is None if it is not known.
@@ -192,10 +196,10 @@ def describe_intent(event_type: str, plan: Mapping[str, Any] | None, name: str =
     return f"{action} {preposition}{name}" if name else action
 
 
-def _requested_action(event_kind: str, plan: Mapping[str, Any]) -> str:
+def _requested_action(event_kind: str, plan: PlanJson) -> str:
     if event_kind in _ACTIONS_BY_KIND:
         return _ACTIONS_BY_KIND[event_kind]
-    if restored := (plan.get("reply") or {}).get("restored"):
+    if (reply := plan.get("reply")) and (restored := reply.get("restored")):
         return f"roll back to revision {restored}"
     after = plan.get("revision_after")
     if after and after != plan.get("revision_before"):
@@ -225,7 +229,7 @@ def differences(path: str, before: Any, after: Any) -> Iterator[tuple[str, Any, 
         yield path, before, after
 
 
-def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int) -> tuple[str, str]:
+def describe_revision_change(revisions: Sequence[RevisionJson], index: int) -> tuple[str, str]:
     """Return who made a revision and what they did, as two parts of a sentence.
 
     The first part may be empty. `revisions` are those of a description, newest first.
@@ -233,7 +237,7 @@ def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int)
     revision, previous = revisions[index], next(iter(revisions[index + 1 :]), None)
     author, number = str(revision.get("by") or ""), revision["revision"]
     if revision.get("restarted"):
-        as_new = f"revision {deployed_revision({'revisions': revisions}, number)} as revision {number}"
+        as_new = f"revision {_find_deployment(revisions, number)} as revision {number}"
         return author, f"restarted {as_new}" if author else f"Restarted {as_new}"
     if revision["restored"] and str(revision["event_id"]).startswith(_AUTOMATIC_ROLLBACK_PREFIX):
         return "", (
@@ -251,14 +255,17 @@ def describe_revision_change(revisions: Sequence[Mapping[str, Any]], index: int)
     return author, f"deployed revision {number}" if author else f"Revision {number} was deployed"
 
 
-def rollback_revision(description: Mapping[str, Any]) -> int | None:
+def rollback_revision(description: FunctionJson) -> int | None:
     """Return the revision that a default rollback selects. None if there is none, or it is not reported."""
     return description.get("rollback_revision")
 
 
-def deployed_revision(description: Mapping[str, Any], number: int | None) -> int | None:
+def deployed_revision(description: FunctionJson, number: int | None) -> int | None:
     """Return the deployment or rollback that a revision belongs to. Only a restart has another number."""
-    revisions = description["revisions"]
+    return _find_deployment(description["revisions"], number)
+
+
+def _find_deployment(revisions: Sequence[RevisionJson], number: int | None) -> int | None:
     original = next((entry.get("restarted") for entry in revisions if entry["revision"] == number), None)
     if not (number and original):
         return number
@@ -267,12 +274,12 @@ def deployed_revision(description: Mapping[str, Any], number: int | None) -> int
     return int(next((rollback for rollback in rollbacks if rollback < number), original))
 
 
-def original_revision(description: Mapping[str, Any], number: int | None) -> int | None:
+def original_revision(description: FunctionJson, number: int | None) -> int | None:
     """Return the revision whose code and settings a restart or a rollback runs, or else `number`."""
     entries = (entry for entry in description["revisions"] if entry["revision"] == number)
     return next((entry.get("restarted") or entry["restored"] for entry in entries), None) or number
 
 
-def is_replacing_instances(description: Mapping[str, Any]) -> bool:
+def is_replacing_instances(description: FunctionJson) -> bool:
     """Return whether the newest revision gets new instances in place, while its old ones serve."""
     return bool(description["rollout"] and description["rollout"]["stable"] == description["revision"])

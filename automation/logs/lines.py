@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from automation import untrusted_json
+from automation.api_types.runs import JobProgressJson
 from automation.functions import texts, time_texts
 
 # Formats a line for the CLI, the console and runs.
@@ -290,7 +291,7 @@ def timestamp_of(line: PodLine, record: Mapping[str, Any]) -> datetime.datetime:
 # Finds a function's progress in its log: the latest structured line with a `progress` field.
 
 
-def progress(lines: Iterable[PodLine]) -> dict[str, Any] | None:
+def progress(lines: Iterable[PodLine]) -> JobProgressJson | None:
     """Return the value, message and time of the latest progress report, or None."""
     for line in sorted(lines, key=lambda line: line.at, reverse=True):
         record = json_record(line.text) if '"progress"' in line.text else {}

@@ -13,8 +13,10 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import islice, takewhile
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
+from automation.api_types.common import OwnedJson
+from automation.api_types.plans import PendingPlanJson
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
@@ -61,7 +63,7 @@ class Query:
 class Page:
     """One page of the list, sorted by expiry."""
 
-    plans: tuple[dict[str, Any], ...]
+    plans: tuple[PendingPlanJson, ...]
     """Pending plans. There may be fewer than requested even if more pages follow."""
     after: str
     """Cursor for the next page. Empty if this is the last page."""
@@ -110,7 +112,7 @@ class PendingPlanIndex:
         )
         entries = list(islice(matching, function_list.MAX_READ + 1))
         stacks = [entry.function.stack for entry in entries[: function_list.MAX_READ]]
-        plans, examined = list[dict[str, Any]](), 0
+        plans, examined = list[PendingPlanJson](), 0
         for state in function_list.read_states(self._engine, stacks, query.limit, self._system):
             function = entries[examined].function
             if function.may_be_renamed and not (state and state.function == function):
@@ -172,17 +174,18 @@ class PendingPlanIndex:
 
     def _list_item(
         self, entry: _IndexEntry, state: FunctionState | None, now: datetime.datetime
-    ) -> dict[str, Any] | None:
+    ) -> PendingPlanJson | None:
         """Return the list entry of a plan, or None if it is no longer pending."""
+        ids = OwnedJson(third_party_id=entry.function.third_party_id, parser_id=entry.function.parser_id)
         pending = state and approval_policy.with_expiry(state, now).pending_approval
         # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
         if pending and _object_name(entry.function, pending) == entry.name:
-            return {**vars(entry.function), **pending.as_json()}
+            return {**ids, **pending.as_json()}
         change = self._secret_changes.find(entry.plan_id)
         if change is None or not change.is_pending(now):
             return None
         instructions = f"POST /plans/{change.id}/approve"
-        return {**vars(entry.function), **change.approval.as_json(), "approve": instructions}
+        return {**ids, **change.approval.as_json(), "approve": instructions}
 
     def _entries(self, after: str) -> Iterator[_IndexEntry]:
         for key in self._objects.keys(FOLDER, FOLDER + after):

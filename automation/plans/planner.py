@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from automation.api_types.plans import PlanJson
 from automation.builds.preparation import PreparedContext
 from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.open_runs import OpenRuns
@@ -274,11 +275,11 @@ class PlannedEvent:
         event = self.request.event
         plan_reply = replies.planned(event.meta, self.before, self.state, self.plan, self.plan_id, self.reply)
         revisions = [
-            state.deployment and state.deployment.number for state in (self.before, self.final_state)
+            state.deployment.number if state.deployment else None for state in (self.before, self.final_state)
         ]
-        extra_fields = {
+        extra_fields: PlanJson = {
             "summary": [line.as_json() for line in self.summary],
-            "code": self.code and self.code.as_json(),
+            "code": self.code.as_json() if self.code else None,
             "revision_before": revisions[0],
             "revision_after": revisions[1],
             "rollout": describe_rollout(self.final_state.rollout) if self.final_state.rollout else None,

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from automation.api_types.rollouts import ReplayedInvocationJson
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
@@ -181,10 +182,12 @@ class InvocationHistory:
             f"{_REPLAY_REPORTS_PREFIX}{function}", json.dumps(report).encode(), "application/json"
         )
 
-    def report(self, function: FunctionId, replay_test: str, *, with_data: bool) -> list[Json]:
+    def report(
+        self, function: FunctionId, replay_test: str, *, with_data: bool
+    ) -> list[ReplayedInvocationJson]:
         """Return the per-invocation results of a replay test. Empty if it is not the latest test."""
         stored = json.loads(self._objects.get(f"{_REPLAY_REPORTS_PREFIX}{function}") or "{}")
-        results: list[Json] = stored["calls"] if stored.get("id") == replay_test else []
+        results: list[ReplayedInvocationJson] = stored["calls"] if stored.get("id") == replay_test else []
         if with_data:
             return results
         return [

@@ -25,6 +25,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple, Self
 
 from automation import untrusted_json
+from automation.api_types.runs import LogLineJson, RunDetailsJson, RunEventJson, RunExtrasJson, RunJson
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.listings import TimeIndex
@@ -96,6 +97,10 @@ class TriggeringEvent:
         """Read an event's attributes from a pod's report, whatever their types and lengths."""
         names = cls.__dataclass_fields__
         return cls(**{name: str(event.get(name) or "")[:_MAX_ATTRIBUTE_CHARACTERS] for name in names})
+
+    def as_json(self) -> RunEventJson:
+        """Return the attributes as JSON for the REST API."""
+        return {"id": self.id, "source": self.source, "type": self.type, "subject": self.subject or None}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -304,12 +309,10 @@ class Run:
         """Display name: the event's subject, or else its type."""
         return self.entry.event.subject or self.entry.event.type
 
-    def as_json(self, *, whole: bool = False) -> dict[str, Any]:
-        """Return the run as JSON. `whole` adds the stack trace, log lines and history."""
+    def as_json(self) -> RunJson:
+        """Return the run as JSON for lists."""
         last = self.entry
-        frames = [frame._asdict() for frame in self.frames]
-        error: dict[str, Any] = {"code": last.code, "message": last.message, "frames": frames}
-        document: dict[str, Any] = {
+        return {
             "id": self.id,
             "third_party_id": self.function.third_party_id,
             "parser_id": self.function.parser_id,
@@ -325,22 +328,31 @@ class Run:
             "ended_at": self.ended_at.isoformat(),
             "next_try_at": self.next_try_at.isoformat() if self.next_try_at else None,
             "duration_ms": last.duration_ms,
-            "event": vars(last.event) | {"subject": last.event.subject or None},
+            "event": last.event.as_json(),
             "has_data": self.has_event,
             "data_preview": self.data[:_PREVIEW_CHARACTERS] or None,
             "data_withheld": self.withholds_data,
-            "error": error,
+            "error": {
+                "code": last.code,
+                "message": last.message,
+                "frames": [frame.as_json() for frame in self.frames],
+            },
             "correlation_id": last.correlation_id or None,
             "trace_id": last.trace_id or None,
             "waits_for": [],  # filled in from the journal for durable runs
             "cost_usd": sum(entry.cost_usd for entry in self.history) or None,
         }
-        if whole:
-            error["stack"] = last.stack
-            result = next((entry.result for entry in reversed(self.history) if entry.result), "")
-            document["result"] = untrusted_json.loads_or_text(result) if result else None
-            document["lines"] = [_line_json(at, text) for at, text in last.lines]
-            document["history"] = [
+
+    def as_details_json(self) -> RunDetailsJson:
+        """Return the run as JSON, with its stack trace, result, log lines and history."""
+        summary = self.as_json()
+        result = next((entry.result for entry in reversed(self.history) if entry.result), "")
+        return {
+            **summary,
+            "error": {**summary["error"], "stack": self.entry.stack},
+            "result": untrusted_json.loads_or_text(result) if result else None,
+            "lines": [_line_json(at, text) for at, text in self.entry.lines],
+            "history": [
                 {
                     "at": entry.at.isoformat(),
                     "what": entry.kind,
@@ -348,8 +360,9 @@ class Run:
                     "by": entry.by or None,
                 }
                 for entry in self.history
-            ]
-        return document
+            ],
+            **RunExtrasJson(),  # The endpoint adds these keys.
+        }
 
 
 def run_id(function: FunctionId, source: str, event_id: str) -> str:
@@ -488,7 +501,7 @@ def _fold_durable(history: list[Entry]) -> Run:
     )
 
 
-def _line_json(at: int, text: str) -> Mapping[str, Any]:
+def _line_json(at: int, text: str) -> LogLineJson:
     """Return a log line as JSON. The runtimes' own lines are JSON with a level and a message."""
     message, timestamp = lines.parse_message(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
     return {"time": timestamp.isoformat(), "level": message.level, "text": message.text}

@@ -4,6 +4,7 @@ import datetime
 from collections.abc import Mapping
 from typing import Any, Final
 
+from automation.api_types.runs import JobProgressJson, RunJson, StepJson
 from automation.functions.texts import invocation_kind
 
 _TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
@@ -17,13 +18,13 @@ _AWAITED: Final = {
 }
 
 
-def subject_of(run: Mapping[str, Any]) -> str:
+def subject_of(run: RunJson) -> str:
     """Return the subject of a run's event, unless it only names the function."""
     subject = str(run["event"]["subject"] or "")
     return "" if subject.removeprefix(f"{run['third_party_id']}/") == run["parser_id"] else subject
 
 
-def title_of(run: Mapping[str, Any], data: Any = None) -> str:
+def title_of(run: RunJson, data: Any = None) -> str:
     """Return a run's title: its event's subject, an ID in its data, or the event kind and time."""
     if subject := subject_of(run):
         return subject
@@ -35,26 +36,26 @@ def title_of(run: Mapping[str, Any], data: Any = None) -> str:
     return f"{event_of(run)} at {started_at:%H:%M:%S} UTC"
 
 
-def event_of(run: Mapping[str, Any]) -> str:
+def event_of(run: RunJson) -> str:
     """Return the kind of a run's event for display."""
     kind = invocation_kind(run["event"]["type"])
     return {"": "request", "job.start": "Job"}.get(kind, kind)
 
 
-def trigger_of(run: Mapping[str, Any]) -> str:
+def trigger_of(run: RunJson) -> str:
     """Return what started a run: the kind of its event, and the event's subject if it has one."""
     kind, subject = event_of(run), subject_of(run)
     # A generic kind adds nothing to a subject such as `POST /orders 200`.
     return subject if subject and kind in ("invocation", "request") else f"{kind} {subject}".rstrip()
 
 
-def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:
+def with_subject(run: RunJson, letter: Mapping[str, Any] | None) -> RunJson:
     """Return a run with the subject of its dead letter, because function logs have none."""
     subject = run["event"]["subject"] or ((letter or {}).get("call") or {}).get("subject")
     return {**run, "event": {**run["event"], "subject": subject}}
 
 
-def format_progress(report: Mapping[str, Any]) -> str:
+def format_progress(report: JobProgressJson) -> str:
     """Format a Job's logged progress, such as `page 3, 30%`. The value is a fraction or a string."""
     value, message = report["value"], report["message"]
     is_fraction = isinstance(value, int | float) and 0 <= value <= 1
@@ -68,7 +69,7 @@ def describe_callback_response(by: str | None, result: Any, *, failed: bool = Fa
     return f"{by or 'Someone'} responded{(' with an error' if failed else '')}"
 
 
-def describe_wait(step: Mapping[str, Any]) -> str:
+def describe_wait(step: StepJson) -> str:
     """Describe what a durable run's step waits for, such as `a callback: approval`."""
     if step["type"] == "handler":
         times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"

@@ -3,6 +3,8 @@
 import re
 from typing import Final, NamedTuple
 
+from automation.api_types.runs import FrameJson
+
 MAX_FRAMES: Final = 20
 
 CODE_DIRECTORY: Final = "/app/code/"
@@ -30,6 +32,10 @@ class Frame(NamedTuple):
     """Path in the project."""
     line: int
     function: str
+
+    def as_json(self) -> FrameJson:
+        """Return the frame as JSON for the REST API."""
+        return {"file": self.file, "line": self.line, "function": self.function}
 
 
 def user_frames(stack: str) -> tuple[Frame, ...]:

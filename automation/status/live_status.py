@@ -8,8 +8,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
+from automation.api_types.functions import FailureCountsJson, FunctionJson, FunctionSummaryJson
+from automation.api_types.runs import RunJson
 from automation.builds.queue import BuildQueueReader
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
@@ -44,7 +46,6 @@ from components import naming
 from components.settings.delivery import group_by_trigger
 from kn_common.system import System
 
-Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
 MAX_INSPECTED: Final = 50
@@ -100,11 +101,11 @@ class LiveStatus:
         self._process_exits = process_exits
         self._readers = BoundedExecutor(system=system)
 
-    async def describe(self, function: FunctionId) -> Json | None:
+    async def describe(self, function: FunctionId) -> FunctionJson | None:
         """Return a function's record as JSON with what it waits for, or None. Raises PlatformError."""
         return await self._readers.run(lambda: self.describe_blocking(function), requester())
 
-    def describe_blocking(self, function: FunctionId) -> Json | None:
+    def describe_blocking(self, function: FunctionId) -> FunctionJson | None:
         """Like `describe`, but block the calling thread."""
         description = self._describe_without_address(function)
         if description is None or "public_url" not in description:
@@ -116,13 +117,14 @@ class LiveStatus:
                 description["address_problem"] = problem.as_json() if problem else None
         return description
 
-    def _describe_without_address(self, function: FunctionId) -> dict[str, Any] | None:
+    def _describe_without_address(self, function: FunctionId) -> FunctionJson | None:
         record, now = records.read(self._stacks, function), self._clock()
         if not record.is_known:
             return None
         state = approval_policy.with_expiry(record.state, now)
         name = state.function.name
-        description = {**describe(state), "url": self._settings.url_of(name) if state.deployment else None}
+        description = describe(state)
+        description["url"] = self._settings.url_of(name) if state.deployment else None
         if address := public_access.public_url(state, self._settings):
             description["public_url"] = address
         build = description["build"]
@@ -131,16 +133,16 @@ class LiveStatus:
         with contextlib.suppress(PlatformError):
             self._add_waits(description, state, now)
         # If a replaced revision never started, Knative keeps its pods for several minutes.
-        newest: Json = {} if description["rollout"] else next(iter(description["revisions"]), {})
+        newest = None if description["rollout"] else next(iter(description["revisions"]), None)
         last_exit = self._process_exits.last_before(
-            name, self._system.now(), newest.get("knative_revision") or ""
+            name, self._system.now(), (newest["knative_revision"] or "") if newest else ""
         )
         # A later change may have fixed the cause of the exit.
         if last_exit and last_exit.at.isoformat() > (description["desired_at"] or ""):
             description["ended"] = {"at": last_exit.at.isoformat(), "why": last_exit.why}
         return description
 
-    async def status(self, description: Json) -> Status:
+    async def status(self, description: FunctionJson) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId.from_json(description)
         (failures, failed, error), awaiting_callback, backlog = await asyncio.gather(
@@ -175,7 +177,7 @@ class LiveStatus:
             _or_default(self._runs.failures_of(summaries), {}),
             _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
         )
-        rows = {
+        rows: dict[FunctionId, FunctionSummaryJson] = {
             name: {**summary, **_failure_counts(failures.get(name), ())}
             for name, summary in summaries.items()
         }
@@ -201,7 +203,8 @@ class LiveStatus:
                         awaiting_callback.get(name, ()),
                         name in suspect,
                     )
-                    rows[name] |= {"status": status.as_json(), **_failure_counts(function_failures, failed)}
+                    counts = _failure_counts(function_failures, failed)
+                    rows[name] = {**rows[name], "status": status.as_json(), **counts}
 
         to_inspect = [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
@@ -214,7 +217,7 @@ class LiveStatus:
         return replace(page, functions=tuple(rows.values()))
 
     async def _find_address_problems(
-        self, summaries: Mapping[FunctionId, Json]
+        self, summaries: Mapping[FunctionId, FunctionSummaryJson]
     ) -> Mapping[FunctionId, AddressProblem | None]:
         """Return the problems of a page's public addresses, with one request for all of them."""
         functions = {
@@ -225,7 +228,7 @@ class LiveStatus:
         find = partial(self._addresses.find_problems, functions, self._clock())
         return await _or_default(self._readers.run(find, requester()), {}) if functions else {}
 
-    async def runs(self, runs: Sequence[Run], max_inspected: int = MAX_LIMIT) -> list[dict[str, Any]]:
+    async def runs(self, runs: Sequence[Run], max_inspected: int = MAX_LIMIT) -> list[RunJson]:
         """Return runs as JSON. The first `max_inspected` running ones include what they wait for."""
         running = [run for run in runs if run.state == RUNNING][:max_inspected]
         progress = dict(
@@ -272,7 +275,7 @@ class LiveStatus:
 
     async def _compute_status(
         self,
-        description: Json,
+        description: FunctionJson,
         failed: Sequence[Run],
         failures: Failures | None,
         awaiting_callback: Sequence[str],
@@ -302,14 +305,14 @@ class LiveStatus:
                 lambda: self._rollouts.services.service(function) is None, requester()
             )
             observed = replace(observed, is_missing=await _or_default(is_missing, False))
-        status = status_of(description, observed)
-        if not may_advise_rollback(description, status.first(Reason.CALLS_FAILED)):
+        status, revision = status_of(description, observed), description["revision"]
+        if revision is None or not may_advise_rollback(description, status.first(Reason.CALLS_FAILED)):
             return status
-        query = OutcomeQuery(function, description["revision"], frozenset(run.kind for run in failed))
+        query = OutcomeQuery(function, revision, frozenset(run.kind for run in failed))
         outcomes = await _or_default(self._outcomes.count(query, fresh=fresh), {})
         return status_of(description, replace(observed, outcomes=outcomes))
 
-    def _delivery_problem(self, description: Json) -> str:
+    def _delivery_problem(self, description: FunctionJson) -> str:
         """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""
         if description["phase"] != Phase.READY:
             return ""
@@ -318,13 +321,14 @@ class LiveStatus:
         problem = self._triggers.check_delivery(function, takes_others=has_subscriptions)
         return problem.why if problem else ""
 
-    def _add_waits(self, description: dict[str, Any], state: FunctionState, now: datetime.datetime) -> None:
+    def _add_waits(self, description: FunctionJson, state: FunctionState, now: datetime.datetime) -> None:
         """Add what a slow revision or build is waiting for, such as a node."""
         rollout, build = state.rollout, state.build
         if rollout and rollout.is_starting and now - rollout.began_at >= TYPICAL_START_TIME:
             observation = self._rollouts.observe_function(state.function)
             if (
-                observation
+                description["rollout"]
+                and observation
                 and observation.message
                 and state.deployment
                 and observation.number == state.deployment.number
@@ -335,18 +339,28 @@ class LiveStatus:
             and build.status is BuildStatus.RUNNING
             and now - (build.started_at or now) >= TYPICAL_START_TIME
         )
-        if build and is_slow and state.has_job and (reason := self._job_runs.pending_reason(build.job_name)):
+        if (
+            build
+            and description["build"]
+            and is_slow
+            and state.has_job
+            and (reason := self._job_runs.pending_reason(build.job_name))
+        ):
             description["build"]["waits"] = reason
         is_waiting = (
             state.replay_test
             and state.replay_test.is_running
             and now - state.replay_test.began_at >= TYPICAL_START_TIME
         )
-        if is_waiting and (reason := self._job_runs.pending_reason(replay_test_job_name(state))):
+        if (
+            description["trial"]
+            and is_waiting
+            and (reason := self._job_runs.pending_reason(replay_test_job_name(state)))
+        ):
             description["trial"]["waits"] = reason
 
 
-def _failure_counts(failures: Failures | None, failed: Sequence[Run]) -> dict[str, Any]:
+def _failure_counts(failures: Failures | None, failed: Sequence[Run]) -> FailureCountsJson:
     """Return the last day's failed invocations, except those that succeeded, were dismissed or rejected."""
     if failures is None:
         return {"failed_calls": 0, "last_failure": None}

@@ -14,7 +14,8 @@ def purge(args: Namespace, output: Output) -> None:
     """Delete a function's backlog, with its overflow in the dead-letter queue."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        backlog = service.get(function_path(name)).get("status", {}).get("backlog")
+        status = service.get_function(name).get("status")
+        backlog = status.get("backlog") if status else None
         require_permission(service, "operate")
         size = f" ({sanitize(str(Backlog.from_json(backlog)))})" if backlog else ""
         subject = f"the backlog of {name}{size} and its overflow in the dead-letter queue"

@@ -4,9 +4,10 @@ import json
 import time
 from argparse import Namespace
 
+from automation.api_types.builds import BuildListJson, BuildOutcomeJson
 from components import stages
 from kn_lambda import dry_runs
-from kn_lambda.client import Service, build_path, connect_service, function_path
+from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_labels import add_stage_column, label_functions
 from kn_lambda.function_names import folder_of, listed_stage, name_of
@@ -18,11 +19,11 @@ def list_builds(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         name = args.name and service.qualify_name(args.name)
         filters = {**service.select_functions(name), "correlation_id": args.correlation}
-        page = service.get("/builds", **filters, limit=args.limit)
+        page = service.get_as(BuildListJson, "/builds", **filters, limit=args.limit)
         if not name and not all(map(service.is_in_stage, page["builds"])):
             # A control plane without stages rejects the parameter, so it is sent only if it matters.
             filters["stage"] = listed_stage(service.settings) or stages.PRODUCTION
-            page = service.get("/builds", **filters, limit=args.limit)
+            page = service.get_as(BuildListJson, "/builds", **filters, limit=args.limit)
     builds = page["builds"]
     rows = [
         (
@@ -111,15 +112,15 @@ def _resolve_build_id(service: Service, text: str) -> str:
     if text.startswith("build-") and "/" not in text:
         return text
     name = service.qualify_name(text)
-    build = service.get(function_path(name))["build"]
+    build = service.get_function(name)["build"]
     if not build:
         raise CommandError(f"{name} has no builds", Exit.UNKNOWN)
-    return str(build["build_id"])
+    return build["build_id"]
 
 
-def _report_result(build: dict[str, object], output: Output) -> int:
+def _report_result(build: BuildOutcomeJson, output: Output) -> int:
     if build["status"] == "succeeded":
         return Exit.DONE
     reason = sanitize_lines(build["message"] or build["reason"] or "")
-    output.info(f"{output.colorize('red', str(build['status']))}: {reason}")
+    output.info(f"{output.colorize('red', build['status'])}: {reason}")
     return Exit.FAILED

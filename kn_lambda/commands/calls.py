@@ -6,6 +6,7 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
 
+from automation.api_types.plans import ReplyJson
 from kn_lambda.client import CLOUDEVENT_MEDIA_TYPE, build_event, connect_service
 from kn_lambda.dry_runs import UNCHANGED_NOTE, print_dry_run
 from kn_lambda.errors import CommandError, Exit
@@ -147,7 +148,7 @@ def send(args: Namespace, output: Output) -> int:
         response = service.send(cloud_event)
     reply = response.json()
     if args.plan and response.status < 400:
-        _print_planned_event(reply, cloud_event["id"], output)
+        _print_planned_event(response.parse(ReplyJson), cloud_event["id"], output)
         return Exit.DONE
     # A function's response event is passed through unchanged. A prebuilt image can return any content.
     is_from_function = "functionName" in reply or ("ce-type" in response.headers and "message" not in reply)
@@ -178,7 +179,7 @@ def _tenant_of_events(settings: Settings) -> str:
     return require_tenant(settings) if settings.stage else settings.third_party
 
 
-def _print_planned_event(reply: Mapping[str, Any], event_id: str, output: Output) -> None:
+def _print_planned_event(reply: ReplyJson, event_id: str, output: Output) -> None:
     """Print the reply to a dry run.
 
     For an event that changes a function, print the plan. For other events, print the message.

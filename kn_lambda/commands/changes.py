@@ -3,10 +3,12 @@
 import time
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.plans import PlanListJson, ReplyJson
+from automation.api_types.rollouts import ReplayTestJson
 from automation.functions.texts import display_term, next_traffic_percent
 from kn_lambda import conditions, dry_runs, rollout
 from kn_lambda.client import Service, build_path, connect_service, function_path
@@ -36,8 +38,8 @@ def approve(args: Namespace, output: Output) -> int:
             if response.status == HTTPStatus.FORBIDDEN:
                 error = error_from_response(response, path)
                 raise CommandError(error.message, error.status, f"approve {args.pending_plan}{approver_flag}")
-            return print_reply(response.json(), output, [args.pending_plan])
-        plans = service.restrict_to_stage(service.get("/plans")["plans"])
+            return print_reply(response.parse(ReplyJson), output, [args.pending_plan])
+        plans = service.restrict_to_stage(service.get_as(PlanListJson, "/plans")["plans"])
     rows = [
         (
             plan["plan_id"],
@@ -70,8 +72,8 @@ def show_replay_test(args: Namespace, output: Output) -> None:
     """Print the verdict of the latest replay test, and each invocation whose response differs."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        replay_test = service.get(function_path(name, "trial"))
-        status = conditions.status_of(service.get(function_path(name)))
+        replay_test = service.get_as(ReplayTestJson, function_path(name, "trial"))
+        status = conditions.status_of(service.get_function(name))
     differing = [entry for entry in replay_test["calls"] if entry["kind"] != "same"]
     rows = [
         (
@@ -112,7 +114,7 @@ def promote(args: Namespace, output: Output) -> int:
         name = service.qualify_name(args.name)
         if args.trial:
             return _roll_out(service, name, args, output)
-        function = service.get(function_path(name))
+        function = service.get_function(name)
         percent = 100 if args.all else args.percent
         if percent is None:
             percent = next_traffic_percent(function["rollout"])
@@ -141,7 +143,7 @@ def rollback(args: Namespace, output: Output) -> int:
     target, started_at = str(args.revision or args.event), time.monotonic()
     with connect_service(args) as service:
         name, data = service.qualify_name(args.name), {"revision": target} if target else {}
-        function = service.get(function_path(name))
+        function = service.get_function(name)
         may_widen = _may_become_public(function) and not args.plan
         warning = _warn_of_wider_access(service, name, data, args, output) if may_widen else ""
         if replaced := ", ".join(_find_replaced_secrets(function, target)):
@@ -164,7 +166,7 @@ def rollback(args: Namespace, output: Output) -> int:
         return status
 
 
-def _find_replaced_secrets(function: Mapping[str, Any], target: str) -> list[str]:
+def _find_replaced_secrets(function: FunctionJson, target: str) -> list[str]:
     """Return the variables that are secrets now, and are plain in the revision that a rollback restores."""
     target = target or str(function.get("rollback_revision"))
     revisions = function.get("revisions", ())
@@ -179,7 +181,7 @@ def _find_replaced_secrets(function: Mapping[str, Any], target: str) -> list[str
     return [secret["name"] for secret in secrets if secret["name"] in plain]
 
 
-def _may_become_public(function: Mapping[str, Any]) -> bool:
+def _may_become_public(function: FunctionJson) -> bool:
     """Return whether a rollback could restore a public revision.
 
     A deleted function's revisions are not listed, so they are assumed to be public.
@@ -235,5 +237,5 @@ def _describe_active_runs(service: Service, name: str) -> str:
 
 def _require_function(service: Service, text: str) -> str:
     """Return the full name of an existing function. Raises CommandError."""
-    service.get(function_path(name := service.qualify_name(text)))
+    service.get_function(name := service.qualify_name(text))
     return name

@@ -202,7 +202,9 @@ def _suggest_contexts() -> Iterator[Suggestion]:
 
 def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> Iterator[Suggestion]:
     """Yield the control plane's objects of one kind."""
-    from kn_lambda.client import Service, build_path
+    from automation.api_types.plans import PlanListJson
+    from automation.api_types.runs import RunListJson
+    from kn_lambda.client import Service
     from kn_lambda.function_names import name_of, require_tenant
     from kn_lambda.restoration import all_functions
     from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
@@ -220,16 +222,16 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
             letters = service.get("/api/dlq/letters", count=100)["letters"]
             yield from ((item["id"][:12], f"{item['subject']}: {item['cause']}") for item in letters)
         elif name == "run":
-            runs = service.get("/runs", limit=100)["runs"]
+            runs = service.get_as(RunListJson, "/runs", limit=100)["runs"]
             yield from ((item["id"][:RUN_CHARACTERS], sanitize(status_message(item))) for item in runs)
         elif name in ("step", "from"):
-            run = service.get(build_path("runs", next(filter(_RUN_ID.fullmatch, words), "-")))
-            steps = run.get("waits_for" if name == "step" else "steps") or ()
+            run = service.get_run(next(filter(_RUN_ID.fullmatch, words), "-"))
+            steps = (run.get("waits_for") if name == "step" else run.get("steps")) or ()
             yield from ((item["name"], item["state"]) for item in steps if item["name"])
         elif name in ("stage", "stage_name"):
             yield from {item["stage"]: "" for item in service.get("/stages")["stages"]}.items()
         elif name == "pending_plan":
-            plans = service.get("/plans")["plans"]
+            plans = service.get_as(PlanListJson, "/plans")["plans"]
             yield from ((item["plan_id"], name_of(item)) for item in plans)
         else:
             # Suggest short names unless the word has a tenant. Other tenants' functions keep their full

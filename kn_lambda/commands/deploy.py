@@ -9,9 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.plans import ReplyJson
 from components import stages
 from kn_lambda import function_names, git, rollout
-from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.client import Service, connect_service
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
@@ -60,7 +62,9 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
             output.info(f"  {note}")
         function = wait_for_deployment(service, name, reply, deadline, output, excluded, verbose=args.verbose)
         is_new = _has_new_build(reply)
-        if args.tries and is_new and (function.get("trial") or {}).get("revision") != function["revision"]:
+        replay_test = function.get("trial")
+        was_tested = replay_test and replay_test.get("revision") == function["revision"]
+        if args.tries and is_new and not was_tested:
             output.info(
                 "replay test skipped: there is no earlier revision, or no change that could affect a response"
             )
@@ -76,13 +80,13 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
 def wait_for_deployment(
     service: Service,
     name: str,
-    reply: Mapping[str, Any],
+    reply: ReplyJson,
     deadline: float,
     output: Output,
     excluded: Sequence[str],
     *,
     verbose: bool = False,
-) -> dict[str, Any]:
+) -> FunctionJson:
     """Follow the build and the rollout that a reply announces, and return the ready function.
 
     `excluded` has the files that were not uploaded, which may explain a failure. Raises CommandError.
@@ -103,18 +107,18 @@ def wait_for_deployment(
             raise
 
 
-def _has_new_build(reply: Mapping[str, Any]) -> bool:
+def _has_new_build(reply: ReplyJson) -> bool:
     # A build ID does not identify a revision: a restored revision may have the same build.
     return "build_id" in reply and "revision" not in reply and reply["status"] != "skipped"
 
 
 def print_ready(
-    service: Service, name: str, function: dict[str, Any], folder: Path, began: float, output: Output
+    service: Service, name: str, function: FunctionJson, folder: Path, began: float, output: Output
 ) -> None:
     """Report that a function is ready, how to invoke it, and which runs wait on old revisions."""
     sample = shlex.quote(f"@{event}") if (event := folder / "event.json").is_file() else "'{}'"
     rollout.report(name, function, output, time.monotonic() - began, sample)
-    if function["revision"] > 1:
+    if function["revision"] and function["revision"] > 1:
         print_waiting_runs(service, name, function["revision"], output)
 
 
@@ -192,7 +196,7 @@ def _function_folder(args: Namespace) -> Path:
 
 def _fetch_current_variables(service: Service, name: str) -> dict[str, Any]:
     """Fetch a function's current variables, because the flags change individual variables."""
-    configuration = service.find(function_path(name)).get("configuration", {})
+    configuration = service.find_configuration(name)
     secrets = {
         secret["name"]: reference_secret(secret["secret"], secret["key"])
         for secret in configuration.get("secrets", ())

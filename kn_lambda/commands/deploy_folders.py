@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.plans import ReplyJson
 from kn_lambda import rollout
 from kn_lambda.client import Service, connect_service
 from kn_lambda.commands.deploy import build_event_data, deploy, print_ready
@@ -31,9 +32,9 @@ _UNFINISHED: Final = {Exit.LATE: "not ready yet", Exit.WAITS: "waits"}
 
 @dataclass
 class _CapturingOutput(Output):
-    """Captures a command's result, and prints its text as a message."""
+    """Captures the reply that `deploy` prints as its result, and prints its text as a message."""
 
-    data: dict[str, Any] = field(default_factory=dict)
+    data: ReplyJson = field(init=False)
 
     def result(self, data: Any, text: str = "", names: Iterable[str] = ()) -> None:
         self.data = data
@@ -49,7 +50,7 @@ class _Deployment:
     result: str = ""
     """The reply's status, until the final result is known."""
     exit: int = Exit.DONE
-    reply: dict[str, Any] = field(default_factory=dict)
+    reply: ReplyJson | None = None
     url: str = ""
     public_url: str = ""
 
@@ -160,6 +161,7 @@ def _wait(
 
     A broken function is reported as failed even if it is unchanged, so that CI fails.
     """
+    assert deployment.reply is not None
     build = deployment.reply.get("build_id", "") if deployment.reply["status"] != "skipped" else ""
     revision = None if build else deployment.reply.get("revision")
     deadline, replay_test_id = rollout.deadline(args.timeout), deployment.reply.get("trial_id", "")
@@ -179,14 +181,14 @@ def _report(deployments: list[_Deployment], output: Output) -> None:
         (deployment.name, deployment.result, deployment.public_url or deployment.url)
         for deployment in changed
     ]
-    data = [
+    data: list[dict[str, object]] = [
         {
             "name": deployment.name,
             "folder": str(deployment.folder),
             "result": deployment.result,
             "url": deployment.url,
             **({"public_url": deployment.public_url} if deployment.public_url else {}),
-            "reply": deployment.reply,
+            "reply": deployment.reply or {},
         }
         for deployment in deployments
     ]

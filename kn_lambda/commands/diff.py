@@ -3,8 +3,9 @@
 import difflib
 import json
 from argparse import Namespace
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import FunctionJson, RevisionJson
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.deployed_code import download_archive
 from kn_lambda.errors import CommandError, Exit
@@ -21,7 +22,7 @@ def diff(args: Namespace, output: Output) -> None:
         if args.drift:
             _print_drift(service, name, output, dry_run=args.plan)
             return
-        revisions = service.get(function_path(name))["revisions"]
+        revisions = service.get_function(name)["revisions"]
         old, new = _select_revisions(args.revisions, revisions, name)
         revision_files = [_load_revision_files(service, name, revision) for revision in (old, new)]
     titles = [f"revision {revision['revision']}" for revision in (old, new)]
@@ -51,8 +52,8 @@ def _colorize(line: str, output: Output) -> str:
 
 
 def _select_revisions(
-    requested: list[int], revisions: list[dict[str, Any]], name: str
-) -> tuple[dict[str, Any], dict[str, Any]]:
+    requested: list[int], revisions: list[RevisionJson], name: str
+) -> tuple[RevisionJson, RevisionJson]:
     """Return the selected revisions, older one first."""
     by_number = {revision["revision"]: revision for revision in revisions}
     if not requested and len(revisions) < 2:
@@ -64,12 +65,12 @@ def _select_revisions(
     return by_number[numbers[0]], by_number[numbers[1]]
 
 
-def _load_revision_files(service: Service, name: str, revision: dict[str, Any]) -> dict[str, list[str]]:
+def _load_revision_files(service: Service, name: str, revision: RevisionJson) -> dict[str, list[str]]:
     """Return the lines of each file by path: the configuration, and the code if it is still stored."""
     code = download_archive(service, name, revision["revision"])
-    # The image adds no information if the code is available.
-    keys = ("handler", "configuration", *(["image_uri"] if code is None else []))
-    configuration = {key: revision[key] for key in keys}
+    configuration = {"handler": revision["handler"], "configuration": revision["configuration"]}
+    if code is None:  # The image adds no information if the code is available.
+        configuration["image_uri"] = revision["image_uri"]
     lines_by_path = {_CONFIGURATION: json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
     if code is None:
         return lines_by_path
@@ -82,10 +83,11 @@ def _load_revision_files(service: Service, name: str, revision: dict[str, Any]) 
 
 
 def _print_drift(service: Service, name: str, output: Output, *, dry_run: bool) -> None:
-    # A new check also reverts the drift if the drift policy requires it.
-    function = service.get(function_path(name)) if dry_run else service.post(function_path(name, "drift"))
     if dry_run:
+        function = service.get_function(name)
         output.info("dry run: showing the result of the last drift check")
+    else:  # A new check also reverts the drift if the drift policy requires it.
+        function = service.post_as(FunctionJson, function_path(name, "drift"))
     drift = function["drift"]
     if not drift:
         output.result({"resources": []}, "")

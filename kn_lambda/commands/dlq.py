@@ -7,10 +7,11 @@ from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from automation.api_types.runs import RunDetailsJson
+from automation.api_types.status import ConditionJson
 from automation.functions.texts import pluralize
 from components import stages
 from kn_lambda.client import Service, build_path, connect_service
-from kn_lambda.conditions import Json
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_labels import add_stage_column
 from kn_lambda.function_names import require_tenant
@@ -86,7 +87,7 @@ def show(args: Namespace, output: Output) -> None:
             build_path("api", "dlq", "letters", _find_letter(service, args)["id"]), **_queue_parameter(args)
         )
         run = display.run_of(letter)[:RUN_CHARACTERS]
-        has_run = run and service.find(build_path("runs", run))
+        has_run = run and service.find_as(RunDetailsJson, build_path("runs", run))
     data, poison = display.data_of(letter), " --poison" if args.poison else ""
     details = {
         "function": stages.format_name(display.function_of(letter)),
@@ -219,7 +220,7 @@ def _describe_scope(service: Service) -> str:
     return f" in {describe_target(tenant_id) if tenant_id else _EVERYTHING}"
 
 
-def scope_conditions(service: Service, conditions: Iterable[Json]) -> Iterator[Json]:
+def scope_conditions(service: Service, conditions: Iterable[ConditionJson]) -> Iterator[ConditionJson]:
     """Yield an environment's conditions, with the counts of dead letters that `dlq ls` would list."""
     for condition in conditions:
         if condition.get("reason") != "DeadLetters":
@@ -247,7 +248,7 @@ def _require_one_choice(args: Namespace) -> None:
         raise CommandError("specify either a dead letter ID or --cause, not both", Exit.USAGE_ERROR, "dlq ls")
 
 
-def _find_letter(service: Service, args: Namespace) -> Json:
+def _find_letter(service: Service, args: Namespace) -> Mapping[str, Any]:
     """Return the dead letter with an ID prefix, or only the ID. Raises CommandError if it is ambiguous."""
     prefix = args.letter
     query = {"filter": f"letter={prefix}*", **_queue_parameter(args)}

@@ -10,6 +10,7 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import Final
 
+from automation.api_types.status import ConditionJson
 from components import stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, settings_from_args
@@ -182,7 +183,7 @@ def _check_unknown_functions(service: Service, namespace: str) -> Iterator[Check
 def _check_functions(service: Service) -> Iterator[CheckResult]:
     """Report conditions that need attention. Only a missing security fix fails the check."""
     for function in all_functions(service):
-        for condition in conditions.needing_attention(function.get("status", {}).get("conditions", ())):
+        for condition in conditions.needing_attention(conditions.conditions_of(function)):
             ok = False if condition["reason"] in _NEED_REBUILD else None
             yield (
                 "function",
@@ -191,6 +192,8 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
                 _remedy(condition),
             )
     status = conditions.environment_status(service)
+    if status is None:
+        return
     for lagging in status.get("lagging_functions") or ():
         if lagging["error"]:
             details = f"{lagging['function']} keeps the environment's earlier settings: {lagging['error']}"
@@ -200,7 +203,7 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
             yield _ENVIRONMENT, None, condition["line"], _remedy(condition)
 
 
-def _remedy(condition: conditions.Json) -> str:
+def _remedy(condition: ConditionJson) -> str:
     """Return the remedy for a condition. It never suggests running this command again."""
     command = next(iter(conditions.remedy_commands([condition])), "ls")
     return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

@@ -1,10 +1,12 @@
 """`ls`, `describe`, `history`, `events` and `why`: show the status and history of functions."""
 
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from itertools import islice
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson, FunctionSummaryJson, HandledEventJson, RevisionJson
+from automation.api_types.status import ConditionJson, StatusJson
 from automation.functions import texts
 from automation.functions.backlog import Backlog
 from components import naming, stages
@@ -21,6 +23,12 @@ _MAX_SUGGESTIONS: Final = 3
 """Maximum number of suggested next commands."""
 
 
+class _FailedInvocationJson(HandledEventJson):
+    """A failed invocation in the output of `events`."""
+
+    run_id: str
+
+
 def list_functions(args: Namespace, output: Output) -> None:
     """List functions.
 
@@ -32,10 +40,10 @@ def list_functions(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         limit = max(args.limit, 0)
         tenant_id = args.third_party and qualify_tenant(args.third_party, service.settings)
-        listed = service.paginate("functions", limit + 1, third_party_id=tenant_id, phase=args.phase)
+        listed = service.list_functions(limit + 1, third_party_id=tenant_id, phase=args.phase)
         other_stages = set[str]()
 
-        def is_selected(entry: Mapping[str, Any]) -> bool:
+        def is_selected(entry: FunctionSummaryJson) -> bool:
             if entry["third_party_id"] == tenant_id or service.is_in_stage(entry):
                 return True
             other_stages.add(stages.stage_of(entry["third_party_id"]) or stages.PRODUCTION)
@@ -53,13 +61,14 @@ def list_functions(args: Namespace, output: Output) -> None:
     if output.format == TABLE:  # List the functions that need attention first.
         functions.sort(
             key=lambda entry: _LEVEL_ORDER.get(
-                next((condition["level"] for condition in _conditions(entry)), ""), len(_LEVEL_ORDER)
+                next((condition["level"] for condition in conditions.conditions_of(entry)), ""),
+                len(_LEVEL_ORDER),
             )
         )
     rows = [
         (
             name_of(entry),
-            entry.get("status", {}).get("state") or entry["phase"],
+            (status.get("state") if (status := entry.get("status")) else "") or entry["phase"],
             entry["revision"],
             entry["build_status"],
             output.age(entry["desired_at"]),
@@ -81,7 +90,11 @@ def list_functions(args: Namespace, output: Output) -> None:
         )
     top_conditions = [
         *environment_conditions,
-        *(urgent[0] for entry in functions if (urgent := conditions.needing_attention(_conditions(entry)))),
+        *(
+            urgent[0]
+            for entry in functions
+            if (urgent := conditions.needing_attention(conditions.conditions_of(entry)))
+        ),
     ]
     suggestions = (command for entry in top_conditions for command in conditions.remedy_commands([entry])[:1])
     conditions.print_next_commands(list(dict.fromkeys(suggestions))[:_MAX_SUGGESTIONS], output)
@@ -95,15 +108,11 @@ def list_functions(args: Namespace, output: Output) -> None:
         output.info("no functions found; to create one: kn-lambda init hello && kn-lambda deploy hello")
 
 
-def _conditions(function: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return a function's conditions. Older control planes report none."""
-    return list(function.get("status", {}).get("conditions", ()))
-
-
-def _status_message(function: Mapping[str, Any]) -> str:
+def _status_message(function: FunctionSummaryJson) -> str:
     """Return a function's most severe condition and the number of other conditions."""
-    first, *others = _conditions(function) or [{"line": function.get("why") or ""}]
-    return str(first["line"]) + (f" (and {len(others)} more)" if others else "")
+    lines = [condition["line"] for condition in conditions.conditions_of(function)]
+    first, *others = lines or [function.get("why") or ""]
+    return first + (f" (and {len(others)} more)" if others else "")
 
 
 def describe(args: Namespace, output: Output) -> int:
@@ -119,17 +128,17 @@ def describe(args: Namespace, output: Output) -> int:
     return Exit.FAILED if function["phase"] == "failed" else Exit.DONE
 
 
-def _watch_function(service: Service, name: str) -> Iterator[dict[str, Any]]:
+def _watch_function(service: Service, name: str) -> Iterator[FunctionJson]:
     """Yield a function's current state, and its new state after each change."""
     latest = response = service.request("GET", function_path(name))
     while True:
         if response.status != 304:
             latest = response
-            yield latest.json()
+            yield latest.parse(FunctionJson)
         response = service.wait_for_change(function_path(name), latest)
 
 
-def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
+def _format_summary(name: str, function: FunctionJson, status: StatusJson, output: Output) -> str:
     from automation.events.configuration_summary import (
         describe_handler,
         describe_settings,
@@ -171,7 +180,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
     )
 
 
-def _format_condition(condition: Mapping[str, Any], output: Output) -> str:
+def _format_condition(condition: ConditionJson, output: Output) -> str:
     """Format a condition with its full cause and its start time."""
     start_text = f"started {output.format_time(condition['since'])}" if condition["since"] else ""
     author = (
@@ -183,10 +192,10 @@ def _format_condition(condition: Mapping[str, Any], output: Output) -> str:
     return "\n  ".join(filter(None, [*conditions.format_lines(condition), details]))
 
 
-def _format_build(function: Mapping[str, Any]) -> str:
+def _format_build(function: FunctionJson) -> str:
     """Describe the latest build. If it succeeded, describe the newest revision's build instead."""
-    build, newest = function["build"] or {}, next(iter(function["revisions"]), None)
-    if build.get("status") == "succeeded" and newest:
+    build, newest = function["build"], next(iter(function["revisions"]), None)
+    if build and build.get("status") == "succeeded" and newest:
         return f"{newest['build_id']} succeeded" if newest["build_id"] else ""
     return f"{build['build_id']} {build['status']}" if build else ""
 
@@ -195,7 +204,7 @@ def history(args: Namespace, output: Output) -> None:
     """List a function's revisions, newest first."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        function = service.get(function_path(name))
+        function = service.get_function(name)
     rows = [
         (
             revision["revision"],
@@ -218,7 +227,7 @@ def history(args: Namespace, output: Output) -> None:
         )
 
 
-def _format_origin(function: Mapping[str, Any], revision: Mapping[str, Any]) -> str | None:
+def _format_origin(function: FunctionJson, revision: RevisionJson) -> str | None:
     """Return the revision that a restart or a rollback copies, or else the revision's build."""
     if revision.get("restarted"):
         return f"restart of {texts.deployed_revision(function, revision['revision'])}"
@@ -244,11 +253,13 @@ def events(args: Namespace, output: Output) -> None:
                 return
 
 
-def _fetch_failed_invocations(service: Service, name: str) -> list[dict[str, Any]]:
+def _fetch_failed_invocations(service: Service, name: str) -> list[_FailedInvocationJson]:
     """Fetch the latest failed invocations, in the same format as events."""
     return [
         {
-            **{key: run["event"][key] for key in ("id", "source", "type")},
+            "id": run["event"]["id"],
+            "source": run["event"]["source"],
+            "type": run["event"]["type"],
             "status": run["state"],
             "reason": run["error"]["message"].partition("\n")[0],
             "handled_at": run["ended_at"],
@@ -263,20 +274,23 @@ def why(args: Namespace, output: Output) -> None:
     short_name, _, revision = args.name.partition("@")
     with connect_service(args) as service:
         name = service.qualify_name(short_name)
-        function = service.get(function_path(name))
+        function = service.get_function(name)
         number = revision or function["revision"]
         if not number:
             raise CommandError(f"{name} has no revisions yet", Exit.UNKNOWN, f"describe {name}")
         provenance = service.get(function_path(name, "revisions", number, "provenance"))
-    record: dict[str, Any] = next(
-        (entry for entry in function["revisions"] if str(entry["revision"]) == str(number)), {}
-    )
-    authorship = {key: record.get(key) for key in ("by", "approved_by", "reason", "commit")}
-    lifecycle = {
-        "restart_of": record.get("restarted") and texts.deployed_revision(function, record["revision"]),
-        "abandoned": "yes" if record.get("abandoned") else None,
+    record = next((entry for entry in function["revisions"] if str(entry["revision"]) == str(number)), None)
+    origin = _describe_origin(function, record) if record else {}
+    output.result(provenance, format_pairs(dict(_flatten("", {**origin, **provenance}))))
+
+
+def _describe_origin(function: FunctionJson, revision: RevisionJson) -> dict[str, object]:
+    """Return who made a revision and why, and whether it is a restart or was abandoned."""
+    return {
+        **{key: revision.get(key) for key in ("by", "approved_by", "reason", "commit")},
+        "restart_of": revision.get("restarted") and texts.deployed_revision(function, revision["revision"]),
+        "abandoned": "yes" if revision.get("abandoned") else None,
     }
-    output.result(provenance, format_pairs(dict(_flatten("", {**authorship, **lifecycle, **provenance}))))
 
 
 def _flatten(prefix: str, value: Any) -> Iterator[tuple[str, Any]]:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import secret_command, secret_set_command
-from kn_lambda.client import Service, build_path, function_path
+from kn_lambda.client import Service, build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_secrets import SecretOwner, fetch_keys, locate_secrets
 from kn_lambda.output import Output
@@ -103,7 +103,7 @@ def _find_overridable(service: Service, name: str, references: Mapping[str, Refe
 
     For these variables, a flag from an earlier deployment may override function.yaml.
     """
-    configuration = service.find(function_path(name)).get("configuration", {})
+    configuration = service.find_configuration(name)
     current: dict[str, Reference | None] = dict.fromkeys(configuration.get("env", ()))
     current |= {
         secret["name"]: (secret["secret"], secret["key"]) for secret in configuration.get("secrets", ())

@@ -2,11 +2,12 @@
 
 import time
 from argparse import Namespace
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.plans import ReplyJson
 from kn_lambda import rollout
-from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.client import Service, connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
@@ -24,17 +25,18 @@ def restart(args: Namespace, output: Output) -> int:
     deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        service.get(function_path(name))  # Fail with a suggestion if the name is unknown.
+        service.get_function(name)  # Fail with a suggestion if the name is unknown.
         with rollout.explain_interrupt(name):
             reply = request_restart(service, name, args)
         status = print_reply(reply, output, [name], service)
         if reply["status"] not in ("planned", "parked") and not args.no_wait:
-            function = wait_for_restart(service, name, reply, deadline, output)
+            revision, replay_test_id = reply.get("revision"), reply.get("trial_id", "")
+            function = wait_for_restart(service, name, revision, deadline, output, replay_test_id)
             rollout.report(name, function, output, time.monotonic() - started_at)
         return status
 
 
-def request_restart(service: Service, name: str, args: Namespace) -> dict[str, Any]:
+def request_restart(service: Service, name: str, args: Namespace) -> ReplyJson:
     """Send the restart event, using the common change flags, and return the reply.
 
     Raises CommandError.
@@ -55,9 +57,13 @@ def request_restart(service: Service, name: str, args: Namespace) -> dict[str, A
 
 
 def wait_for_restart(
-    service: Service, name: str, reply: Mapping[str, Any], deadline: float, output: Output
-) -> dict[str, Any]:
+    service: Service,
+    name: str,
+    revision: int | None,
+    deadline: float,
+    output: Output,
+    replay_test_id: str = "",
+) -> FunctionJson:
     """Wait until the restart's revision is ready, and return the function. Raises CommandError."""
     with rollout.explain_interrupt(name):
-        revision, replay_test_id = reply.get("revision"), reply.get("trial_id", "")
         return rollout.wait(service, name, revision, deadline, output, replay_test_id=replay_test_id)

@@ -7,6 +7,7 @@ from itertools import chain, islice
 from shlex import quote
 from typing import Any, Final
 
+from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
 from automation.logs.lines import parse_message
 from kn_lambda import dry_runs
@@ -50,7 +51,9 @@ def list_runs(args: Namespace, output: Output) -> None:
         function = service.qualify_name(args.name or folder_function) if args.name or folder_function else ""
         limit = max(args.limit, _MAX_SEARCHED) if args.state else args.limit
         selection = service.select_functions(function)
-        pages = service.pages("runs", limit, **selection, correlation_id=args.correlation, **filters)
+        pages = service.pages(
+            RunListJson, "/runs", limit, **selection, correlation_id=args.correlation, **filters
+        )
         first_page = next(pages)
         listed = (run for page in chain([first_page], pages) for run in page["runs"])
         runs = islice(listed if function else filter(service.is_in_stage, listed), max(limit, 0))
@@ -84,7 +87,7 @@ def list_runs(args: Namespace, output: Output) -> None:
         )
 
 
-def _print_invocations(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
+def _print_invocations(runs: Sequence[RunJson], output: Output) -> None:
     rows = [
         (
             run["id"][:RUN_CHARACTERS],
@@ -101,7 +104,7 @@ def _print_invocations(runs: Sequence[Mapping[str, Any]], output: Output) -> Non
     output.result(runs, table(*add_stage_column(titles, rows)), [run["id"] for run in runs])
 
 
-def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
+def _print_runs(runs: Sequence[RunJson], output: Output) -> None:
     rows = [
         (
             run["id"][:RUN_CHARACTERS],
@@ -124,35 +127,35 @@ def show(args: Namespace, output: Output) -> None:
     """Print a run's result, error location, steps, trace and log lines."""
     with connect_service(args) as service:
         run = _fetch_run(service, args.run)
-        run["trace"] = _fetch_trace(service, run, output)
-    output.result(run, "\n".join(format_run(run, output)), [run["id"]])
+        trace = _fetch_trace(service, run, output)
+    output.result({**run, "trace": trace}, "\n".join(format_run(run, output, trace)), [run["id"]])
     if command := next_command(run):
         output.info(f"  next: kn-lambda runs {command}")
 
 
-def _fetch_run(service: Service, prefix: str) -> dict[str, Any]:
+def _fetch_run(service: Service, prefix: str) -> RunDetailsJson:
     """Return a run by its own ID, or else by its event's ID, which logs show. Raises CommandError."""
     try:
-        return service.get(build_path("runs", prefix))
+        return service.get_run(prefix)
     except CommandError as error:
         if error.status != Exit.UNKNOWN or not _MIN_EVENT_ID_LENGTH <= len(prefix) <= _MAX_SEARCH_LENGTH:
             raise
-        found = service.get("/runs", text=prefix)["runs"]
+        found = service.get_as(RunListJson, "/runs", text=prefix)["runs"]
         matches = [run["id"] for run in found if run["event"]["id"].startswith(prefix)]
         if not matches:
             raise
     if len(matches) > 1:
         message = f"{len(matches)} runs have an event whose ID starts with {prefix}; specify a run ID"
         raise CommandError(message, Exit.USAGE_ERROR, f"runs ls -A --grep {quote(prefix)}")
-    return service.get(build_path("runs", matches[0]))
+    return service.get_run(matches[0])
 
 
-def _fetch_trace(service: Service, run: Mapping[str, Any], output: Output) -> dict[str, Any] | None:
+def _fetch_trace(service: Service, run: RunJson, output: Output) -> TraceJson | None:
     """Return a run's trace, or None if it has none or the control plane is too old to have the route."""
     if not run.get("correlation_id"):
         return None
     try:
-        return service.find(build_path("runs", run["id"], "trace"), 405) or None
+        return service.find_as(TraceJson, build_path("runs", run["id"], "trace"), 405) or None
     except CommandError as error:  # The run is still worth showing.
         output.info(f"cannot show the trace: {sanitize(error.message)}")
         return None
@@ -168,7 +171,7 @@ def logs(args: Namespace, output: Output) -> None:
                     line = json.loads(data)
                     output.line(line, output.format_log_message(parse_message(line["text"])))
                 if args.follow and _may_have_ended(kind, data):
-                    run = service.get(build_path("runs", args.run))
+                    run = service.get_run(args.run)
                     if run["state"] not in ACTIVE_STATES:
                         output.info(
                             f"the run has ended ({run['state']}); next: kn-lambda runs show {args.run}"
@@ -299,5 +302,6 @@ def _may_have_ended(kind: str, data: str) -> bool:
     return kind in ("", "end") or _INVOCATION_END_MARKER in data
 
 
-def _fetch_runs(service: Service, name: str, limit: int, **filters: str) -> Iterator[dict[str, Any]]:
-    return islice(service.paginate("runs", limit, **ids_of(name), **filters), max(limit, 0))
+def _fetch_runs(service: Service, name: str, limit: int, **filters: str) -> Iterator[RunJson]:
+    pages = service.pages(RunListJson, "/runs", limit, **ids_of(name), **filters)
+    return islice((run for page in pages for run in page["runs"]), max(limit, 0))

@@ -8,6 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.plans import PlanJson
 from kn_common.ports import reserve_port
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
@@ -118,7 +119,7 @@ def move(args: Namespace, output: Output) -> None:
         output.info(f"  {advanced} advanced in the meantime; next: kn-lambda runs move {name}")
 
 
-def suggest_check(plan: Mapping[str, Any], args: Namespace, name: str, output: Output) -> None:
+def suggest_check(plan: PlanJson, args: Namespace, name: str, output: Output) -> None:
     """Suggest `runs check --code` if the plan mentions waiting durable runs."""
     if not args.image and any(line["about"] == "runs" for line in plan.get("summary") or ()):
         command = f"kn-lambda runs check {name} --code {shlex.quote(args.folder)}"

@@ -16,7 +16,7 @@ from typing import Any, Final
 from automation.functions.texts import VARIABLE_NAME, secret_command
 from components import stages
 from kn_lambda import prompts, rollout, secret_input
-from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.client import Service, connect_service
 from kn_lambda.commands import secret_rotation
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
@@ -149,7 +149,7 @@ def _check_target(
     """
     owner, references = secret.owner, dict[str, Collection[str]]()
     with contextlib.suppress(CommandError):  # The cluster can be used without the control plane.
-        functions = service.paginate("functions", third_party_id=owner.tenant)
+        functions = service.list_functions(third_party_id=owner.tenant)
         references = {
             name_of(function): function.get("secrets", ())
             for function in functions
@@ -209,7 +209,7 @@ def _warn_of_plain_variables(
     with contextlib.suppress(CommandError):  # The values are already stored.
         for name in names[:_MAX_INSPECTED_FUNCTIONS]:
             function, typed_name = SecretOwner(*name.split("/")), args.name or name
-            plain = service.find(function_path(name)).get("configuration", {}).get("env", ())
+            plain = service.find_configuration(name).get("env", ())
             for key in (key for key in keys if key in plain):
                 hidden.add(key)
                 source = "" if owner.function else f"={owner.secret_name}/{key}"
@@ -337,7 +337,7 @@ def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> No
 
 def _keys_in_use(service: Service, function: SecretOwner, owner: SecretOwner) -> set[str]:
     """Return the keys of `owner`'s Secret that a function's variables reference."""
-    references = service.find(function_path(function.full_name)).get("configuration", {}).get("secrets", ())
+    references = service.find_configuration(function.full_name).get("secrets", ())
     return {reference["key"] for reference in references if reference["secret"] == owner.secret_name}
 
 

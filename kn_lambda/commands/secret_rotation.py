@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from automation.functions.texts import secret_references
 from kn_lambda import conditions, rollout
-from kn_lambda.client import Service, build_path, function_path
+from kn_lambda.client import Service, build_path
 from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
@@ -74,7 +74,7 @@ def warn_of_superseded(
 def _find_pending(service: Service, secret: FunctionSecret) -> Iterator[Change]:
     """Yield the changes of a Secret that are pending approval."""
     with contextlib.suppress(CommandError):  # Only a warning depends on the result.
-        for plan in service.paginate("plans", third_party_id=secret.owner.tenant):
+        for plan in service.list_plans(third_party_id=secret.owner.tenant):
             if plan["type"] == _PLAN_TYPE:
                 change = service.get(build_path("secret-changes", plan["plan_id"]))
                 if (change["secret"], change["status"]) == (secret.name, "parked"):
@@ -86,7 +86,7 @@ def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) 
     references = {f"{owner.secret_name}/{key}" for key in keys}
     # An older control plane omits secret references from the function list, but includes them in a function's
     # details.
-    details = service.find(function_path(owner.full_name)) if owner.function else {}
+    details = service.find_function(owner.full_name) if owner.function else None
     names = [owner.full_name] if details and references.intersection(secret_references(details)) else []
     names += (
         name_of(function)
@@ -219,7 +219,8 @@ def _wait_for_restart(
         return {}
     try:
         # Check each function at least once, even if the deadline passed while waiting for an earlier one.
-        wait_for_restart(service, restart["name"], restart, max(deadline, rollout.deadline("1s")), output)
+        deadline = max(deadline, rollout.deadline("1s"))
+        wait_for_restart(service, restart["name"], restart.get("revision"), deadline, output)
     except CommandError as error:
         is_late = error.status in (Exit.LATE, Exit.WAITS)
         return {"result": "started" if is_late else "failed", "message": error.message}

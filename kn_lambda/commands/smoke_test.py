@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.plans import ReplyJson
 from kn_lambda import rollout
 from kn_lambda.client import SYNC_INVOKE_TYPE, Service, build_event, function_path
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
@@ -132,12 +133,12 @@ class SmokeTest:
 
     def delete(self) -> str:
         """Delete the function, if it exists."""
-        if not self._service.find(function_path(self.name)):
+        if not self._service.find_function(self.name):
             return f"{self.name} was not created"
         self._send_change("service.delete", {})
         return f"{self.name} is deleted"
 
-    def _send_change(self, kind: str, data: dict[str, Any]) -> dict[str, Any]:
+    def _send_change(self, kind: str, data: dict[str, Any]) -> ReplyJson:
         reply = send_change(self._service, kind, data, default_flags("deploy"), self.name)
         if reply["status"] == "parked":
             raise CommandError(

@@ -12,6 +12,8 @@ from concurrent.futures import Future
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.plans import ReplyJson
 from engine.provider import Properties
 from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
@@ -140,7 +142,7 @@ class Deployment:
         commit = git.commit_of(flags) if self.deploys_folder else {}
         self._data = {"metadata": metadata, "spec": {**spec, **code}, **commit}
 
-    def plan(self) -> dict[str, Any]:
+    def plan(self) -> ReplyJson:
         """Return the control plane's plan. It rejects the same settings as the deployment."""
         # With the input `spec`, a rejected value need not come from function.yaml.
         explain = (
@@ -151,7 +153,7 @@ class Deployment:
                 self._connection, _EVENT_TYPE, self._data, _deploy_flags(plan=True), self._name
             )
 
-    def show(self, plan: Mapping[str, Any]) -> None:
+    def show(self, plan: ReplyJson) -> None:
         """Add a plan to the output of the preview."""
         output = self._output(progress.notify)
         for warning in find_warnings(self._folder, self._stage):
@@ -162,7 +164,7 @@ class Deployment:
         if gates := plan.get("gates"):
             output.info(f"this change requires approval ({', '.join(gates)})")
 
-    def apply(self, seconds: float | None) -> dict[str, Any]:
+    def apply(self, seconds: float | None) -> FunctionJson:
         """Deploy the function, and return it when it is ready. `seconds` overrides the CLI's timeout."""
         connection, name, flags = self._connection, self._name, _deploy_flags()
         deadline = rollout.deadline(f"{seconds:.0f}s" if seconds else flags.timeout)
@@ -176,9 +178,9 @@ class Deployment:
             lambda: wait_for_deployment(connection, name, reply, deadline, output, self._excluded)
         )
 
-    def _wait_until_canceled(self, wait: Callable[[], dict[str, Any]]) -> dict[str, Any]:
+    def _wait_until_canceled(self, wait: Callable[[], FunctionJson]) -> FunctionJson:
         """Run `wait` in a thread, because a long poll or a log stream cannot be interrupted."""
-        result: Future[dict[str, Any]] = Future()
+        result: Future[FunctionJson] = Future()
 
         def run() -> None:
             try:
@@ -231,6 +233,8 @@ def _reuse_deployed_code(connection: Connection, name: str, spec: Mapping[str, A
     The event that replaces all settings needs a source. The control plane does not rebuild unchanged code.
     """
     current = find_current(connection, name)
+    if current is None:
+        return None
     working = [each for each in current.get("revisions", ()) if each["ready_at"] and not each["failure"]]
     if not working:
         return None
@@ -250,7 +254,7 @@ def _reuse_deployed_code(connection: Connection, name: str, spec: Mapping[str, A
     return {"source": {"type": "s3", "s3": {key: stored[key] for key in ("bucket", "key")}}, **durable}
 
 
-def _reject_pending(connection: Connection, name: str, reply: Mapping[str, Any]) -> None:
+def _reject_pending(connection: Connection, name: str, reply: ReplyJson) -> None:
     if reply["status"] == "parked":
         raise CommandError(
             f"the change of {name} is pending approval ({', '.join(reply['gates'])})",

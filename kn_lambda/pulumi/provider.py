@@ -6,10 +6,11 @@ other providers do, so a change by someone else is detected only by a refresh.
 
 import contextlib
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
+from automation.api_types.functions import FunctionJson
 from components import stages
 from engine.provider import (
     CheckFailure,
@@ -25,7 +26,6 @@ from engine.reporting.masking import masking
 from engine.state import urns
 from engine.values.model import UNKNOWN, contains_unknown, unwrap
 from kn_common.kubernetes_client import progress
-from kn_lambda.client import function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.output import sanitize_lines
@@ -159,7 +159,7 @@ class FunctionProvider:
                 if declaration.urn == urn:  # From now on, no deletion makes room for this resource.
                     self._declarations.add(replace(declaration, is_new=False))
             name = "" if contains_unknown([inputs.get(key) for key in IDENTITY]) else _full_name(inputs)
-            if name and _exists(connection.find(function_path(name))):
+            if name and _exists(connection.find_function(name)):
                 message = (
                     f"the function {name} already exists. If you renamed or moved the resource, add an "
                     "alias. To manage an existing function with this resource, set the resource option "
@@ -216,10 +216,10 @@ class FunctionProvider:
                 )
                 return
             _reject_move_by_default_tenant(declared, id)
-            function = connection.find(function_path(id))
+            function = connection.find_function(id)
             if _exists(function):
                 delete_function(connection, id)
-            elif pending := function.get("parked"):  # Rejecting it is up to an approver.
+            elif function and (pending := function.get("parked")):  # Rejecting it is up to an approver.
                 progress.notify(
                     f"warning: a plan that would create {id} is still pending approval; to discard it: "
                     f"kn-lambda reject {pending['plan_id']}"
@@ -240,8 +240,8 @@ class FunctionProvider:
         with self._connect(inputs) as connection:
             name = connection.qualify_name(id)
             _require_same_environment(connection, name, outputs)
-            function = connection.find(function_path(name))
-            if not (_exists(function) or function.get("parked")):
+            function = connection.find_function(name)
+            if not (function and (_exists(function) or function.get("parked"))):
                 return ReadResult(id=None)
             live = {**_base_outputs(connection, name, unwrap(outputs)), **_function_outputs(function)}
             values = secret_values(normalize(inputs))
@@ -393,15 +393,17 @@ def _base_outputs(connection: Connection, name: str, old_outputs: Properties) ->
     }
 
 
-def _function_outputs(function: Mapping[str, Any]) -> Properties:
+def _function_outputs(function: FunctionJson) -> Properties:
     # The revision's number is not hashed, because a restart changes it and nothing else.
-    newest: Mapping[str, Any] = next(iter(function["revisions"]), {})
-    content = [newest.get("content_hash") or newest.get("image_uri"), newest.get("handler")]
+    content: list[object] = [None, None, None]
+    if newest := next(iter(function["revisions"]), None):
+        code = newest.get("content_hash") or newest.get("image_uri")
+        content = [code, newest.get("handler"), newest.get("configuration")]
     return {
         "url": function.get("url") or "",
         "publicUrl": function.get("public_url") or "",
         "revision": function["revision"] or 0,
-        "revisionHash": hash_json([*content, newest.get("configuration")]),
+        "revisionHash": hash_json(content),
     }
 
 
@@ -433,9 +435,9 @@ def _is_source_known(inputs: Properties) -> bool:
     return not contains_unknown([inputs.get(key) for key in ("path", "spec", *IDENTITY)])
 
 
-def _exists(function: Mapping[str, Any]) -> bool:
+def _exists(function: FunctionJson | None) -> bool:
     """Return whether a function is neither deleted nor waiting for the approval of its creation."""
-    return bool(function) and function["phase"] != "absent" and not function["deleted_at"]
+    return bool(function and function["phase"] != "absent" and not function["deleted_at"])
 
 
 def _full_name(inputs: Properties) -> str:

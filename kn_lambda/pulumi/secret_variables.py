@@ -9,8 +9,9 @@ import base64
 import re
 from argparse import Namespace
 from collections.abc import Collection, Mapping
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.functions import RevisionJson
 from engine.provider import Properties
 from engine.values.model import Secret
 from kn_lambda.errors import CommandError, Exit
@@ -57,7 +58,7 @@ class SecretVariables:
         entries = {keys[name]: _encode(value) for name, value in values.items()}
         self._secret.update(lambda stored: {**stored, **entries})
 
-    def prune(self, revisions: Collection[Mapping[str, Any]] = ()) -> None:
+    def prune(self, revisions: Collection[RevisionJson] = ()) -> None:
         """Delete the values that none of the revisions uses. Keys from `kn-lambda secret set` are kept."""
         used = {
             reference["key"]

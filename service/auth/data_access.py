@@ -10,11 +10,15 @@ from typing import Any, Final, Self
 
 from starlette.requests import Request
 
+from automation.api_types.common import OwnedJson
+from automation.api_types.functions import FunctionJson, FunctionSummaryJson
+from automation.api_types.runs import RunJson
+from automation.api_types.status import ConditionJson
 from automation.app import Automation
 from automation.dead_letters.redaction import find_function, has_event_data, redact_dead_letter, redact_group
 from automation.events.model import FunctionId
 from automation.functions.conditions import Condition, Reason
-from automation.functions.failure_groups import location_of
+from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
 from automation.logs.event_logs import CorrelatedLine, CorrelatedLines
 from automation.logs.lines import PodLine, correlated
@@ -58,14 +62,12 @@ class DataAccess:
         restricted = await self._find_restricted(run.function for run in runs)
         return [redact_run(run) if run.function in restricted else run for run in runs]
 
-    async def describe_runs(self, runs: Sequence[Run], limit: int | None = None) -> list[dict[str, Any]]:
+    async def describe_runs(self, runs: Sequence[Run], limit: int | None = None) -> list[RunJson]:
         """Return runs as JSON. The first `limit` that have started include what they wait for."""
         visible = await self.runs(runs)
         described = await self._automation.live_status.runs(visible, limit or len(visible))
         return [
-            {**document, **redact_steps({"waits_for": document["waits_for"]})}
-            if run.is_redacted
-            else document
+            {**document, "waits_for": redact_steps(document["waits_for"])} if run.is_redacted else document
             for run, document in zip(visible, described, strict=True)
         ]
 
@@ -89,7 +91,7 @@ class DataAccess:
             steps += (CorrelatedLine(function, line) for line in correlated(lines, correlation_id))
         return replace(result, steps=sorted(steps, key=lambda step: step.line.at))
 
-    async def description(self, description: Json) -> Json:
+    async def description(self, description: FunctionJson) -> FunctionJson:
         """Return a function's description, redacting the error text of its last process exit."""
         if "ended" not in description or not await self.is_restricted(_function_of(description)):
             return description
@@ -98,14 +100,14 @@ class DataAccess:
             "ended": {**description["ended"], "why": description["ended"]["why"].partition(": ")[0]},
         }
 
-    async def status(self, description: Json) -> Status:
+    async def status(self, description: FunctionJson) -> Status:
         """Return a function's status, redacted as needed for the reader."""
         status = await self._automation.live_status.status(description)
         if status.first(*_REASONS_WITH_DATA) and await self.is_restricted(_function_of(description)):
             return replace(status, conditions=tuple(map(_redact_condition, status.conditions)))
         return status
 
-    async def summaries(self, summaries: Sequence[Json]) -> list[Json]:
+    async def summaries(self, summaries: Sequence[FunctionSummaryJson]) -> list[FunctionSummaryJson]:
         """Return entries of the function list, redacted as needed for the reader."""
         restricted = await self._find_restricted(
             _function_of(summary)
@@ -143,23 +145,28 @@ class DataAccess:
         return await self._automation.lookups.find_masked(candidates) if candidates else candidates
 
 
-def _function_of(record: Json) -> FunctionId:
+def _function_of(record: OwnedJson) -> FunctionId:
     return FunctionId(record["third_party_id"], record["parser_id"])
 
 
 def _redact_condition(condition: Condition) -> Condition:
     if condition.reason != Reason.CALLS_FAILED:
         return replace(condition, cause="") if condition.reason in _REASONS_WITH_DATA else condition
-    location = location_of({"error": {"frames": [condition.place] if condition.place else []}})
+    location = format_location(condition.place) if condition.place else ""
     message = condition.cause.removesuffix(f" in {location}")
     error = redact_error(message, condition.place["file"] if condition.place else "")
     return replace(condition, cause=" in ".join(filter(None, (error, location))))
 
 
-def _redact_summary(summary: Json) -> Json:
-    def redact(document: Json) -> Json:
-        fields = {name: document[name] for name in ("reason", "title", "cause", "place")}
-        condition = _redact_condition(Condition(**fields))
+def _redact_summary(summary: FunctionSummaryJson) -> FunctionSummaryJson:
+    def redact(document: ConditionJson) -> ConditionJson:
+        original = Condition(
+            reason=Reason(document["reason"]),
+            title=document["title"],
+            cause=document["cause"],
+            place=document["place"],
+        )
+        condition = _redact_condition(original)
         return {**document, "cause": condition.cause, "headline": condition.headline, "line": condition.line}
 
     status = summary["status"]

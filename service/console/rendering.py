@@ -5,7 +5,6 @@ import functools
 import hashlib
 import json
 import shlex
-from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -13,6 +12,7 @@ from typing import Any, Final
 from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
+from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.dead_letters import display as letter_texts
 from automation.functions import failure_groups, remedies, texts
 from automation.runs import run_texts
@@ -97,7 +97,7 @@ def _you(context: Context, name: str | None) -> str | None:
     return "You" if name and name == context["holder"].name else name
 
 
-def _traffic_share(revision: Mapping[str, Any], function: Mapping[str, Any]) -> tuple[int, int] | None:
+def _traffic_share(revision: RevisionJson, function: FunctionJson) -> tuple[int, int] | None:
     """Return a revision's number and traffic percentage, or None if it receives no traffic."""
     percent = texts.traffic_percent(function, revision)
     return (revision["revision"], percent) if percent else None

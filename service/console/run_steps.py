@@ -4,15 +4,14 @@ The input is a run in the format of the REST API.
 """
 
 import datetime
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
 from markupsafe import Markup
 
+from automation.api_types.runs import RunDetailsJson, StepJson
 from service.console.times import DAY, HOUR, MINUTE, format_long_duration
-
-Json = Mapping[str, Any]
 
 _WAIT_TYPES: Final = ("wait", "callback", "condition", "invoke")
 """Types of steps during which the function does not run."""
@@ -42,7 +41,7 @@ _MIN_LABEL_GAP: Final = 19
 class Step:
     """A step with its child steps."""
 
-    data: Json
+    data: StepJson
     parts: list["Step"] = field(default_factory=list)
 
     @property
@@ -51,16 +50,16 @@ class Step:
         return all(part.data["state"] == "succeeded" and part.is_quiet for part in self.parts)
 
 
-def tree(steps: Sequence[Json]) -> list[Step]:
+def tree(steps: Sequence[StepJson]) -> list[Step]:
     """Return the top-level steps, each with its child steps."""
-    by_id = {data["id"]: Step(data) for data in steps}
+    by_id: dict[str | None, Step] = {data["id"]: Step(data) for data in steps}
     for step in by_id.values():
         if parent := by_id.get(step.data["parent"]):
             parent.parts.append(step)
     return [step for step in by_id.values() if step.data["parent"] not in by_id]
 
 
-def format_step_duration(step: Json) -> str:
+def format_step_duration(step: StepJson) -> str:
     """Return a step's duration, or its start time if it took less than a second."""
     start_time = _parse_time(step["began_at"])
     seconds = (_parse_time(step["ended_at"]) - start_time).total_seconds() if step["ended_at"] else 0.0
@@ -72,7 +71,7 @@ def format_step_duration(step: Json) -> str:
 class Timeline:
     """The timeline of a run's steps and pending waits."""
 
-    run: Json
+    run: RunDetailsJson
     now: datetime.datetime
 
     @property
@@ -159,7 +158,7 @@ class Timeline:
                 yield Markup('<text class="middle" x="{:.2f}%" y="52">{}</text>').format(position, label)
             timestamp += unit
 
-    def _bars(self, step: Json) -> Iterator[Markup]:
+    def _bars(self, step: StepJson) -> Iterator[Markup]:
         start_time = _parse_time(step["began_at"]).timestamp()
         end_time = _parse_time(step["ended_at"]).timestamp() if step["ended_at"] else self._last
         until = _parse_time(step["until"]).timestamp() if step["until"] else end_time

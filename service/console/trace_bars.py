@@ -1,11 +1,11 @@
 """Places the runs of a trace on a shared time axis. The input is in the format of the REST API."""
 
 import datetime
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
-Json = Mapping[str, Any]
+from automation.api_types.runs import TracedRunJson
 
 _MIN_WIDTH: Final = 0.6
 """Width of the shortest bar, in percent."""
@@ -15,7 +15,7 @@ _MIN_WIDTH: Final = 0.6
 class TraceRow:
     """A run, with its bar's position and width in percent."""
 
-    run: Json
+    run: TracedRunJson
     left: float
     width: float
 
@@ -28,7 +28,7 @@ class TraceChart:
     total_ms: float
 
 
-def build_chart(runs: Sequence[Json], now: datetime.datetime) -> TraceChart:
+def build_chart(runs: Sequence[TracedRunJson], now: datetime.datetime) -> TraceChart:
     """Return the chart of a trace. A bar covers all attempts, and ends now if its run has not finished."""
     lengths = [_length_ms(run, now) for run in runs]
     total_ms = max(run["offset_ms"] + length for run, length in zip(runs, lengths, strict=True))
@@ -39,6 +39,6 @@ def build_chart(runs: Sequence[Json], now: datetime.datetime) -> TraceChart:
     return TraceChart(rows, total_ms)
 
 
-def _length_ms(run: Json, now: datetime.datetime) -> float:
+def _length_ms(run: TracedRunJson, now: datetime.datetime) -> float:
     end = now if run["state"] in ("waiting", "running") else datetime.datetime.fromisoformat(run["ended_at"])
     return max(0.0, (end - datetime.datetime.fromisoformat(run["began_at"])).total_seconds() * 1000)

@@ -15,6 +15,7 @@ from typing import IO, Any, Final, Self
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_ids import NAME, is_function_id
 from automation.events.model import FunctionId
@@ -136,7 +137,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         running_files = (
             files
             if int(revision_text) == description["revision"]
-            else await load_files(function, description["revision"])
+            else await load_files(function, _latest_revision(description)["revision"])
         )
         return editor(
             request,
@@ -146,10 +147,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             diff=diff_files(running_files.texts, files.texts),
         )
 
-    def editor(
-        request: Request, description: Mapping[str, Any], files: ArchiveFiles, **values: Any
-    ) -> Response:
-        defaults = {
+    def editor(request: Request, description: FunctionJson, files: ArchiveFiles, **values: Any) -> Response:
+        defaults: dict[str, Any] = {
             "name": str(function_from_path(request)),
             "base": _latest_revision(description)["revision"],
             "outdated": False,
@@ -167,10 +166,10 @@ def endpoints(console: Console) -> list[Endpoint]:
         }
         if form.get("new"):
             submitted[form["new"]] = form.get("text", "")
-        newest, base = _latest_revision(description), _revision(description, form.get("base", ""))
+        newest, base_hash = _latest_revision(description), _content_hash_of(description, form.get("base", ""))
         current = await load_files(function, newest["revision"])
         diff = diff_files(current.texts, {**current.texts, **submitted})
-        if newest["content_hash"] != base["content_hash"]:
+        if newest["content_hash"] != base_hash:
             draft = ArchiveFiles({**current.texts, **submitted}, current.others)
             return editor(request, description, draft, revision=newest["revision"], diff=diff, outdated=True)
         changed = {path: text for path, text in submitted.items() if current.texts.get(path) != text}
@@ -237,18 +236,17 @@ async def _store_archive(
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
-def _latest_revision(description: Mapping[str, Any]) -> Mapping[str, Any]:
+def _latest_revision(description: FunctionJson) -> RevisionJson:
     """Return the latest revision. Raises NotFound."""
     if not description["revisions"]:
         raise NotFound("this function has no revision yet, so there is no code to show")
-    newest: Mapping[str, Any] = description["revisions"][0]
-    return newest
+    return description["revisions"][0]
 
 
-def _revision(description: Mapping[str, Any], number: str) -> Mapping[str, Any]:
-    """Return the edited revision, or a stub without a content hash if it has left the history."""
+def _content_hash_of(description: FunctionJson, number: str) -> str | None:
+    """Return the content hash of the edited revision, or None if it has left the history."""
     matches = (revision for revision in description["revisions"] if str(revision["revision"]) == number)
-    return next(matches, {"content_hash": None})
+    return next((revision["content_hash"] for revision in matches), None)
 
 
 async def _default_name_prefix(console: Console) -> str:

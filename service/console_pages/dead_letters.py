@@ -17,6 +17,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.runs import RunJson
 from automation.dead_letters import display
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.stores import DeadLetterQueue
@@ -64,7 +65,7 @@ def page_url(queue: DeadLetterQueue, page: str = "", **query: str) -> str:
 class FailureRow:
     """A row of the list: a failed invocation, its dead letter, or both."""
 
-    run: Json | None = None
+    run: RunJson | None = None
     letter: Json | None = None
     """The dead letter, with its queue in `place`."""
 
@@ -82,7 +83,7 @@ class FailureRow:
         return page_url(letter["place"], letter["id"])
 
 
-def merge_rows(runs: Iterable[Json], letters: Iterable[Json]) -> list[FailureRow]:
+def merge_rows(runs: Iterable[RunJson], letters: Iterable[Json]) -> list[FailureRow]:
     """Return the dead letters with their failed invocations, then the invocations without one."""
     failed = {entry["id"]: entry for entry in runs}
     pairs = ((failed.get(display.run_of(entry)), entry) for entry in letters)
@@ -106,7 +107,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         }
         return console.page(request, template, place="failed", **common, **values)
 
-    async def failed_runs(request: Request) -> list[Json]:
+    async def failed_runs(request: Request) -> list[RunJson]:
         query = Query(third_party_id=request.state.holder.tenant, limit=MAX_LIMIT)
         run_page = await console.automation.runs.list(query)
         failed = [run for run in run_page.runs if run.state == FAILED]

@@ -13,6 +13,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.functions import FunctionJson
 from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
@@ -163,9 +164,7 @@ class ChartPanel:
     """Whether the chart is missing because there were no invocations."""
 
 
-async def hour_chart(
-    automation: Automation, function: FunctionId, description: Mapping[str, Any]
-) -> ChartPanel:
+async def hour_chart(automation: Automation, function: FunctionId, description: FunctionJson) -> ChartPanel:
     """Return a function's chart of the last hour, or the reason why there is none. Never raises."""
     try:
         history = await automation.calls.of(await automation.lookups.resolve(function))
@@ -192,9 +191,7 @@ async def hour_chart(
     return ChartPanel(chart=chart, figures=figures, errors=errors)
 
 
-async def day_chart(
-    automation: Automation, function: FunctionId, description: Mapping[str, Any]
-) -> ChartPanel:
+async def day_chart(automation: Automation, function: FunctionId, description: FunctionJson) -> ChartPanel:
     """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
         name = (await automation.lookups.resolve(function)).name
@@ -214,7 +211,7 @@ async def day_chart(
     )
 
 
-def _pins(description: Mapping[str, Any], length: datetime.timedelta) -> Sequence[Pin]:
+def _pins(description: FunctionJson, length: datetime.timedelta) -> Sequence[Pin]:
     revisions = [(revision["revision"], revision["deployed_at"]) for revision in description["revisions"]]
     return pins_of(revisions, datetime.datetime.now(datetime.UTC), length.total_seconds())
 

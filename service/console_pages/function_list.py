@@ -1,14 +1,16 @@
 """The list of all functions. Functions that need attention come first, each with a reason."""
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, Self
+from typing import Final, Self
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.functions import FunctionSummaryJson
+from automation.api_types.status import ConditionJson
 from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -32,10 +34,10 @@ _AFTER: Final = "after"
 class Row:
     """A function in the list, from its summary."""
 
-    summary: Mapping[str, Any]
+    summary: FunctionSummaryJson
 
     @property
-    def why(self) -> Mapping[str, Any] | None:
+    def why(self) -> ConditionJson | None:
         """The function's most severe condition, if it needs attention."""
         first = next(iter(self.summary["status"]["conditions"]), None)
         return first if first and first["level"] != Level.WAITS else None
@@ -43,7 +45,7 @@ class Row:
     @property
     def address(self) -> str:
         """The URL of the page with details about that condition."""
-        pages = (remedy["page"] for remedy in (self.why or {}).get("remedies", ()))
+        pages = (remedy["page"] for remedy in (self.why["remedies"] if self.why else ()))
         return "/console/" + next(
             (page for page in pages if page and not page.endswith("/code")), f"functions/{self.name}"
         )
@@ -55,11 +57,10 @@ class Row:
 
     def matches(self, text: str) -> bool:
         """Return whether the function's name, author, last change or conditions contain a string."""
-        deployed, conditions = self.summary["deployed"] or {}, self.summary["status"]["conditions"]
+        deployed, conditions = self.summary["deployed"], self.summary["status"]["conditions"]
         texts = (
             self.name,
-            deployed.get("by"),
-            deployed.get("change"),
+            *((deployed["by"], deployed["change"]) if deployed else ()),
             *(condition["line"] for condition in conditions),
         )
         return any(text.casefold() in field.casefold() for field in texts if field)
@@ -89,7 +90,7 @@ class FunctionGroups:
 
     @classmethod
     def of(
-        cls, summaries: Iterable[Mapping[str, Any]], *, text: str = "", after: str = "", limit: int
+        cls, summaries: Iterable[FunctionSummaryJson], *, text: str = "", after: str = "", limit: int
     ) -> Self:
         """Group the functions that match a search string."""
         rows = sorted((row for row in map(Row, summaries) if row.matches(text)), key=lambda row: row.name)
@@ -116,8 +117,8 @@ def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoint."""
     automation = console.automation
 
-    async def read(query: Query) -> Sequence[Mapping[str, Any]]:
-        summaries: list[Mapping[str, Any]] = []
+    async def read(query: Query) -> Sequence[FunctionSummaryJson]:
+        summaries: list[FunctionSummaryJson] = []
         while len(summaries) < MAX_FUNCTIONS:
             page = await automation.live_status.page(query)
             summaries += page.functions

@@ -1,10 +1,12 @@
 """The list of plans that are pending approval, and the page to approve or reject one."""
 
-from typing import Any, Final
+from collections.abc import Mapping
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.plans import PlanJson
 from automation.errors import PlanOutdated, PlatformError
 from automation.functions import approval_policy
 from automation.plans.pending_plan_index import Query
@@ -45,10 +47,10 @@ def endpoints(console: Console) -> list[Endpoint]:
                 await readers.call(index.end_reason, plan_id)
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
-        plan: dict[str, Any] | None
+        plan: Mapping[str, object] | None
         if change:
             summary = [line.as_json() for line in change.summary]
-            plan, problem = {"summary": summary, "steps": [], "reason": None}, ""
+            plan, problem = PlanJson(summary=summary, steps=[], reason=None), ""
         else:
             plan, problem = await preview_changes(request, plan_id)
         sender, pending_plan = request.state.holder.sender, matches[0]
@@ -65,7 +67,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             problem=problem,
         )
 
-    async def preview_changes(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:
+    async def preview_changes(request: Request, plan_id: str) -> tuple[Mapping[str, object] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
             _, reply = await plans.resend_event(console, request.state.context, plan_id, {"dryrun": True})

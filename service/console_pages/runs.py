@@ -4,7 +4,7 @@ import asyncio
 import datetime
 import json
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -12,6 +12,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson
 from automation.app import Automation
 from automation.dead_letters import display
 from automation.durable.run_steps import awaited_callback
@@ -109,8 +110,9 @@ def endpoints(console: Console) -> list[Endpoint]:
         request: Request, record: Run, error: PlatformError | None = None, error_title: str = ""
     ) -> Response:
         run = await run_details(automation, record)
-        description = await describe(record.function) or {"revisions": [], "revision": None}
-        numbers = [revision["revision"] for revision in description["revisions"]]
+        description = await describe(record.function)
+        revisions = description["revisions"] if description else []
+        numbers = [revision["revision"] for revision in revisions]
         is_durable = record.kind == DURABLE
         return console.page(
             request,
@@ -118,8 +120,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             error,
             problem=error and f"{error_title}: {error.message}",
             name=str(record.function),
-            running=description["revision"],
-            revisions=description["revisions"],
+            running=description["revision"] if description else None,
+            revisions=revisions,
             deployed=numbers.index(run["revision"]) if run["revision"] in numbers else None,
             **await (
                 _durable_values(request, record, run)
@@ -128,7 +130,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             ),
         )
 
-    async def _invocation_values(request: Request, record: Run, run: dict[str, Any]) -> dict[str, Any]:
+    async def _invocation_values(request: Request, record: Run, run: RunDetailsJson) -> dict[str, Any]:
         if run["history"][-1]["what"] == FAILURE_RESPONSE:
             # The control plane knows of the failure before the function's log shows it.
             run["state"] = FAILED
@@ -157,9 +159,9 @@ def endpoints(console: Console) -> list[Endpoint]:
             "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(automation, record),
         }
 
-    async def _durable_values(request: Request, record: Run, run: dict[str, Any]) -> dict[str, Any]:
+    async def _durable_values(request: Request, record: Run, run: RunDetailsJson) -> dict[str, Any]:
         runs, _ = await load_runs(automation, request, record.function)
-        callback = awaited_callback(run)
+        callback = awaited_callback(run["waits_for"])
         failed = [step for step in run["steps"] if step["state"] == FAILED and step["parent"] is None]
         failed_step = failed[-1] if failed and run["state"] == FAILED else None
         relevant_step = callback or failed_step
@@ -254,7 +256,7 @@ def _parse_input(text: str) -> Any:
         return text
 
 
-def _to_invocation_log_line(line: dict[str, Any]) -> LogLine:
+def _to_invocation_log_line(line: LogLineJson) -> LogLine:
     return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in NON_ERROR_LEVELS)
 
 
@@ -266,7 +268,7 @@ async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
 
 async def load_runs(
     automation: Automation, request: Request, function: FunctionId
-) -> tuple[list[dict[str, Any]], str]:
+) -> tuple[list[RunJson], str]:
     """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
@@ -281,7 +283,7 @@ class RetryReport:
     """The result of retrying failed invocations."""
 
     sent: int = 0
-    failures: list[tuple[Mapping[str, Any], str]] = field(default_factory=list)
+    failures: list[tuple[RunJson, str]] = field(default_factory=list)
     """The invocations that failed again or could not be sent, each with its error."""
     left: int = 0
     """Number of invocations that were not attempted."""

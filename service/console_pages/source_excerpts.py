@@ -2,8 +2,11 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
+from automation.api_types.common import OwnedJson
+from automation.api_types.runs import RunJson
+from automation.api_types.status import PlaceJson, SourceLineJson
 from automation.builds.uploads import CodeArchive
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -21,21 +24,23 @@ _cache: dict[tuple[object, ...], Sequence[Line]] = {}
 """Excerpts are cached because a revision's code never changes, and pages reload every few seconds."""
 
 
-async def failed_lines(code: CodeArchive, run: Mapping[str, Any]) -> Sequence[Line]:
+async def failed_lines(code: CodeArchive, run: RunJson) -> Sequence[Line]:
     """Return the code around a run's error, or nothing if its location is unknown. Never raises."""
     frame = frame_of(run)
-    return await lines_at(code, run, {**frame, "revision": run["revision"]}) if frame else ()
+    return (
+        await lines_at(code, run, {"file": frame["file"], "line": frame["line"], "revision": run["revision"]})
+        if frame
+        else ()
+    )
 
 
-async def lines_at(
-    code: CodeArchive, record: Mapping[str, Any], location: Mapping[str, Any]
-) -> Sequence[Line]:
+async def lines_at(code: CodeArchive, record: OwnedJson, location: PlaceJson) -> Sequence[Line]:
     """Return the code around a revision's `file` and `line`. `record` has the function's IDs."""
     cache_key = location["file"], location["line"]
     return await _load_excerpt(code, record, location["revision"], cache_key, lambda texts: location)
 
 
-async def step_lines(code: CodeArchive, run: Mapping[str, Any], name: str) -> Sequence[Line]:
+async def step_lines(code: CodeArchive, run: RunJson, name: str) -> Sequence[Line]:
     """Return the code around the only quoted occurrence of a step's name. Never raises."""
     return await _load_excerpt(
         code, run, run["revision"], (name,), lambda texts: find_step_location(texts, name)
@@ -44,10 +49,10 @@ async def step_lines(code: CodeArchive, run: Mapping[str, Any], name: str) -> Se
 
 async def _load_excerpt(
     code: CodeArchive,
-    record: Mapping[str, Any],
+    record: OwnedJson,
     revision: int | None,
     cache_key: tuple[object, ...],
-    find: Callable[[Mapping[str, str]], Mapping[str, Any] | None],
+    find: Callable[[Mapping[str, str]], SourceLineJson | None],
 ) -> Sequence[Line]:
     function = FunctionId(record["third_party_id"], record["parser_id"])
     if not revision:
@@ -81,10 +86,10 @@ def excerpt(text: str, number: int) -> Sequence[Line]:
     ]
 
 
-def find_step_location(texts: Mapping[str, str], name: str) -> Mapping[str, Any] | None:
+def find_step_location(texts: Mapping[str, str], name: str) -> SourceLineJson | None:
     """Return the file and line of a step's quoted name, or None unless it occurs exactly once."""
     quoted = [quote + name + quote for quote in ("'", '"', "`")]
-    matches = [
+    matches: list[SourceLineJson] = [
         {"file": file, "line": number}
         for file, text in texts.items()
         for number, line in enumerate(text.splitlines(), 1)

@@ -10,6 +10,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.builds import BuildJson, BuildListJson, BuildOutcomeJson
 from automation.builds.entries import STATUSES, Entry
 from automation.builds.logs import LogChunk
 from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Query
@@ -37,8 +38,6 @@ from service.rest.logs import (
 )
 from service.rest.parameters import function_from_path, parameter_errors, revision_from_path
 from service.routes.routing import Endpoint
-
-_LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": TENANT_ID,
@@ -68,20 +67,19 @@ def endpoints(
         filters["third_party_id"] = select_tenant(request, filters.get("third_party_id", ""))
         query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
         page = await builds.list(query)
-        return JSONResponse(
-            {
-                "success": True,
-                "builds": [_summarize(build) for build in page.builds],
-                "count": len(page.builds),
-                "complete": page.is_complete,
-                "limit": query.limit,
-                "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
-                "duration": round(time.monotonic() - started_at, 6),
-            }
-        )
+        body: BuildListJson = {
+            "success": True,
+            "builds": [_summarize(build) for build in page.builds],
+            "count": len(page.builds),
+            "complete": page.is_complete,
+            "limit": query.limit,
+            "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
+            "duration": round(time.monotonic() - started_at, 6),
+        }
+        return JSONResponse(body)
 
     async def get_build(request: Request) -> Response:
-        return JSONResponse(vars(await get_requested_build(builds, request, preview=True)))
+        return JSONResponse((await get_requested_build(builds, request, preview=True)).as_json())
 
     async def cancel(request: Request) -> Response:
         build = await get_requested_build(builds, request)
@@ -196,9 +194,11 @@ async def _send_command(
     return reply_body(command.meta, reply, context.trace_id)
 
 
-def _summarize(build: Entry) -> dict[str, Any]:
+def _summarize(build: Entry) -> BuildJson:
     """Return a build without its large fields, for lists."""
-    return {name: value for name, value in vars(build).items() if name not in _LARGE_FIELDS}
+    summary = build.as_json()
+    del summary["logs_preview"], summary["pod_events"], summary["scan"]
+    return summary
 
 
 def _format_events(chunk: LogChunk) -> str:
@@ -211,9 +211,16 @@ def _format_text(chunk: LogChunk) -> str:
     return "".join(f"{line.text}\n" for line in chunk.lines)
 
 
-def _outcome(build: Entry) -> dict[str, object]:
-    names = ("build_id", "status", "reason", "message", "exit_code", "image_uri", "duration")
-    return {name: getattr(build, name) for name in names}
+def _outcome(build: Entry) -> BuildOutcomeJson:
+    return {
+        "build_id": build.build_id,
+        "status": build.status,
+        "reason": build.reason,
+        "message": build.message,
+        "exit_code": build.exit_code,
+        "image_uri": build.image_uri,
+        "duration": build.duration,
+    }
 
 
 def _media_type(attestation: bytes) -> str:

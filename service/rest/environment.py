@@ -13,6 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.status import EnvironmentStatusJson
 from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
@@ -177,7 +178,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
         observed = await environment.observe(request.state.holder.tenant)
         conditions = [condition.as_json() for condition in environment_conditions(observed)]
         lagging = None if observed.lagging is None else [function.as_json() for function in observed.lagging]
-        return JSONResponse({"conditions": conditions, "lagging_functions": lagging})
+        return JSONResponse(EnvironmentStatusJson(conditions=conditions, lagging_functions=lagging))
 
     async def broker(request: Request) -> Response:
         problem = await environment.probe_broker()

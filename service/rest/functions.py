@@ -13,6 +13,8 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.functions import FunctionJson
+from automation.api_types.rollouts import ReplayTestJson
 from automation.app import Automation
 from automation.background.restoration import Restoration
 from automation.concurrency.requesters import requester
@@ -54,7 +56,7 @@ _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
 }
 _WAIT_PARAMETERS: Final = {"wait": parameters.integer_range(MAX_WAIT_SECONDS, minimum=0)}
 
-Describe = Callable[[FunctionId], Awaitable[Mapping[str, Any] | None]]
+Describe = Callable[[FunctionId], Awaitable[FunctionJson | None]]
 
 RESTORE_PATH: Final = f"{FUNCTION_PATH}/restore"
 
@@ -112,10 +114,11 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         description = await require_function(function_from_path(request), live_status.describe)
         return JSONResponse(await get_replay_test(automation, request, description))
 
-    async def with_status(request: Request, description: Mapping[str, Any]) -> Response:
+    async def with_status(request: Request, description: FunctionJson) -> Response:
         access = DataAccess.for_request(automation, request)
         visible, status = await access.description(description), await access.status(description)
-        return JSONResponse({**visible, "status": status.as_json()}, headers={"etag": _etag(description)})
+        body: FunctionJson = {**visible, "status": status.as_json()}
+        return JSONResponse(body, headers={"etag": _etag(description)})
 
     async def list_unknown(request: Request) -> Response:
         """List the functions that are in the cluster but not in the state."""
@@ -161,8 +164,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
 
 async def get_replay_test(
-    automation: Automation, request: Request, description: Mapping[str, Any]
-) -> dict[str, Any]:
+    automation: Automation, request: Request, description: FunctionJson
+) -> ReplayTestJson:
     """Return a function's latest replay test, with each invocation's result. Raises NotFound."""
     function, replay_test = function_from_path(request), description["trial"]
     if replay_test is None:
@@ -205,7 +208,7 @@ class LongPoll:
         self._throttle = throttle
         self._readers = Counter[str]()
 
-    async def changed(self, function: FunctionId, etags: Container[str], seconds: float) -> Mapping[str, Any]:
+    async def changed(self, function: FunctionId, etags: Container[str], seconds: float) -> FunctionJson:
         """Return a function once its ETag is not in `etags`, or after `seconds`. Raises NotFound."""
         deadline, tenant = time.monotonic() + seconds, requester()
         self._readers[tenant] += 1
@@ -224,7 +227,7 @@ class LongPoll:
             self._readers -= Counter([tenant])  # This also removes a count of zero.
 
 
-async def require_function(function: FunctionId, describe: Describe) -> Mapping[str, Any]:
+async def require_function(function: FunctionId, describe: Describe) -> FunctionJson:
     """Return a function's description. Raises NotFound."""
     description = await describe(function)
     if description is None:
@@ -232,7 +235,7 @@ async def require_function(function: FunctionId, describe: Describe) -> Mapping[
     return description
 
 
-def _etag(description: Mapping[str, Any]) -> str:
+def _etag(description: FunctionJson) -> str:
     """Return a function's ETag. It excludes `ended`, which replicas learn at different times."""
     body = JSONResponse({name: value for name, value in description.items() if name != "ended"}).body
     return f'"{hashlib.sha256(body).hexdigest()[:32]}"'

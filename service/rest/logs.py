@@ -10,7 +10,7 @@ import datetime
 import itertools
 import json
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final, Protocol, TypeVar
 
@@ -260,7 +260,7 @@ async def _stream_log(
             last_sent_at = time.monotonic()
 
 
-def format_event(name: str, data: dict[str, object], id: str = "") -> str:
+def format_event(name: str, data: Mapping[str, object], id: str = "") -> str:
     """Format a server-sent event with JSON data."""
     return f"event: {name}\n" + (f"id: {id}\n" if id else "") + f"data: {json.dumps(data)}\n\n"
 

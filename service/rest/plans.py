@@ -9,6 +9,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.plans import PendingPlanJson
 from automation.app import Automation
 from automation.concurrency import large_payloads
 from automation.errors import InvalidEvent, PlanOutdated
@@ -71,11 +72,11 @@ async def resolve_plan_id(automation: Automation, request: Request) -> str:
     """Return the full ID of the plan in the path, which may be a prefix. Raises NotFound."""
     requested: str = request.path_params["plan_id"]
     prefix = _ID_PREFIX.fullmatch(requested)
-    tenant, matches = select_tenant(request), tuple[dict[str, Any], ...]()
+    tenant, matches = select_tenant(request), tuple[PendingPlanJson, ...]()
     if prefix:
         query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
         matches = (await automation.readers.call(automation.deps.plans.page, query)).plans
-    plan_id = str(matches[0]["plan_id"]) if len(matches) == 1 else requested
+    plan_id = matches[0]["plan_id"] if len(matches) == 1 else requested
     if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(automation, plan_id, tenant)):
         raise NotFound(
             "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"

@@ -14,6 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import untrusted_json
+from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
 from automation.app import Automation
 from automation.concurrency import large_payloads
 from automation.dead_letters import display
@@ -29,7 +30,7 @@ from automation.logs.queries import Query as LogQuery
 from automation.periodic.periodic_tasks import RUNS
 from automation.runs.invocation_history import RunFilter
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
-from automation.runs.redaction import redact_lines, redact_response, redact_steps
+from automation.runs.redaction import redact_journal, redact_lines, redact_response
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from service.auth.data_access import DataAccess
 from service.auth.tenant_scope import select_tenant
@@ -68,8 +69,6 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
 _REPLAYS_EXAMPLE: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
 _CALLBACK_EXAMPLE: Final = '{"step": "approval", "result": true}'
-_END_FIELDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
-"""Fields that are also in the run's final record, which has more detail, such as the source location."""
 
 _T = TypeVar("_T")
 
@@ -88,8 +87,10 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         run = await get_requested_run(automation, request)
         details = await run_details(automation, run)
         dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
-        details["dead_letter"] = dead_letter and dead_letter["id"]
-        return JSONResponse({**details, "data": display.data_of(dead_letter)} if dead_letter else details)
+        details["dead_letter"] = dead_letter["id"] if dead_letter else None
+        if dead_letter:
+            details["data"] = display.data_of(dead_letter)
+        return JSONResponse(details)
 
     async def retry(request: Request) -> Response:
         run = await get_requested_run(automation, request)
@@ -199,14 +200,20 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
     return visible
 
 
-async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
+async def run_details(automation: Automation, run: Run) -> RunDetailsJson:
     """Return a run's details as JSON, except for data that only its dead letter has."""
     run = await with_failure_lines(automation.function_logs, run)
     if run.kind == DURABLE:
-        return {**run.as_json(whole=True), **await _load_steps(automation, run)}
+        return {**run.as_details_json(), **await _load_steps(automation, run)}
     (observed,) = await automation.live_status.runs([run])
-    extra = {"data": await load_run_data(automation, run), "progress": await load_progress(automation, run)}
-    return {"obstacle": None, **observed, **run.as_json(whole=True), "state": observed["state"], **extra}
+    return {
+        "obstacle": None,
+        **observed,
+        **run.as_details_json(),
+        "state": observed["state"],
+        "data": await load_run_data(automation, run),
+        "progress": await load_progress(automation, run),
+    }
 
 
 async def load_run_data(automation: Automation, run: Run) -> Any:
@@ -223,7 +230,7 @@ def _payload_of(message: bytes) -> Any:
     return event["data"].get("payload") if isinstance(event, dict) else event
 
 
-async def load_progress(automation: Automation, run: Run) -> dict[str, Any] | None:
+async def load_progress(automation: Automation, run: Run) -> JobProgressJson | None:
     """Return a running Job's progress if its handler logs any, otherwise None."""
     if run.kind != JOB or run.state != RUNNING:
         return None
@@ -351,14 +358,19 @@ def _is_replay(value: Any) -> bool:
     )
 
 
-async def _load_steps(automation: Automation, run: Run) -> Mapping[str, Any]:
+async def _load_steps(automation: Automation, run: Run) -> JournalJson:
     """Return a durable run's data and steps, and its final state if that is not recorded yet."""
     try:
         details = await automation.durable_runs.describe_steps(run.id)
     except RequestRejected:  # The steps are deleted a few days after a run finishes.
         return {"data": None, "steps": []}
-    details = redact_steps(details) if run.is_redacted else details
-    return {name: value for name, value in details.items() if run.state == RUNNING or name not in _END_FIELDS}
+    details = redact_journal(details) if run.is_redacted else details
+    if run.state != RUNNING:
+        # The final record also has these keys, with more detail, such as the source location.
+        for name in ("state", "ended_at", "duration_ms", "result", "error"):
+            if name in details:
+                del details[name]
+    return details
 
 
 async def _handle_callback(automation: Automation, request: Request, run: Run) -> dict[str, Any]:

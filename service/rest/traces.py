@@ -1,11 +1,11 @@
 """The endpoint that returns the trace of a run as a tree."""
 
 import datetime
-from typing import Any
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.runs import TraceJson
 from automation.app import Automation
 from automation.runs.record import CALL, RUNNING, WAITING, Run
 from automation.runs.trace_tree import build_tree
@@ -28,7 +28,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     return [Endpoint("GET", "/runs/{run_id}/trace", get_trace)]
 
 
-async def describe_trace(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+async def describe_trace(automation: Automation, request: Request, run: Run) -> TraceJson:
     """Return a run's trace as JSON, redacted as needed for the sender. Raises PlatformError."""
     deps = automation.deps
     trace = await automation.readers.call(

@@ -77,7 +77,7 @@ def test_lookup_by_id_respects_data_permission(with_data, data, result, world):
     run = world.parts.invocation_history.find(
         make_invocation(world, 3).id_for(world.function)[:8], with_data=with_data
     )
-    assert (run.data, run.as_json(whole=True)["result"], run.withholds_data) == (data, result, not with_data)
+    assert (run.data, run.as_details_json()["result"], run.withholds_data) == (data, result, not with_data)
 
 
 @pytest.mark.parametrize(

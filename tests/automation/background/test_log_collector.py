@@ -121,7 +121,7 @@ def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
     (run,) = world.runs.page(Query()).runs
     assert (run.function, run.entry.revision, run.attempts) == (FUNCTION, 6, 1)
     assert run.entry.message == "KeyError: 'vat'"
-    assert run.as_json(whole=True)["lines"][0]["text"] == world.lines()[0] == "printed by it"
+    assert run.as_details_json()["lines"][0]["text"] == world.lines()[0] == "printed by it"
 
 
 def test_skips_failures_of_durable_functions(world):

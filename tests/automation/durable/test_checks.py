@@ -181,7 +181,7 @@ async def test_compatible_runs_move_to_latest_revision(shop):
         (2, "a1"),
     ]
     assert verdicts_of(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
-    details = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
+    details = shop.store.find(run_id(SHIP, "shop", "a1")).as_details_json()
     assert (details["state"], details["revision"]) == ("running", 2)
     assert [(one["what"], one["by"]) for one in details["history"]] == [("begun", None), ("moved", "ada")]
     for run, name, seconds in [("a1", NEWEST, 20), ("a2", "r1-lambda-acme-f", 10)]:

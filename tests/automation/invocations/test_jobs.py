@@ -99,7 +99,7 @@ def test_run_starts_once_and_records_result(world):
     world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
     world.round()
     (run,) = world.store.page(Query()).runs
-    assert (run.state, run.attempts, world.run.as_json(whole=True)["result"]) == ("succeeded", 1, [1, 2])
+    assert (run.state, run.attempts, world.run.as_details_json()["result"]) == ("succeeded", 1, [1, 2])
     assert (world.run.as_json()["cost_usd"], world.round()) == (pytest.approx((0.0405 + 0.0045) / 60), 0)
 
 
