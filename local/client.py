@@ -11,7 +11,7 @@ import html
 import json
 import re
 import uuid
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -20,7 +20,10 @@ from urllib.parse import quote
 import aiohttp
 
 from components import naming
+from kn_lambda.client import Service
+from kn_lambda.local_platforms import TOKEN
 from kn_lambda.project_files import list_files
+from kn_lambda.settings import Settings
 from local import stack
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 
@@ -68,8 +71,16 @@ class Client:
             )
         return body
 
+    def connect_service(self) -> Service:
+        """Return the CLI's client for this platform, whatever the user's contexts and variables select."""
+        cluster = {"api": self.addresses.api, "kubeconfig": str(self.addresses.kubeconfig)}
+        return Service(Settings(server=self.addresses.service, token=self._read_api_token(), cluster=cluster))
+
+    def _read_api_token(self) -> str:
+        return Path(self.addresses.data, TOKEN).read_text().strip()
+
     async def put_code(self, folder: Path, parser_id: str) -> int:
-        """Upload a folder to the function's prefix, and delete files that no longer exist.
+        """Mirror a folder to the function's default location, where `build.start` looks for its code.
 
         Returns the number of files. Raises CommandError if the folder is not a function.
         """
@@ -120,9 +131,9 @@ class Client:
     async def function(self, third_party_id: str, parser_id: str) -> dict[str, Any]:
         """Return a function's record from the control plane, or an empty dict if it does not exist."""
         assert self._http is not None
-        token = (Path(self.addresses.data) / "api-token").read_text().strip()
         url = f"{self.addresses.service}/functions/{third_party_id}/{parser_id}"
-        async with self._http.get(url, headers={"Authorization": f"Bearer {token}"}) as response:
+        headers = {"Authorization": f"Bearer {self._read_api_token()}"}
+        async with self._http.get(url, headers=headers) as response:
             body: dict[str, Any] = await response.json()
         if response.status not in (200, 404):
             raise ClientError(f"GET {url} returned {response.status}: {body}")
@@ -135,22 +146,6 @@ class Client:
             {condition["type"] for condition in job.get("status", {}).get("conditions", ())} for job in jobs
         )
         return any(types.isdisjoint({"Complete", "Failed"}) for types in condition_types)
-
-    async def watch(self, path: str, labels: str) -> AsyncIterator[tuple[str, dict[str, Any]]]:
-        """Yield (event type, object) for the existing objects of a collection, then for each change.
-
-        The watch runs indefinitely.
-        """
-        assert self._http is not None
-        query = {"watch": "true", "labelSelector": labels}
-        headers = {"Authorization": f"Bearer {self._token}"}
-        async with self._http.get(self.addresses.api + path, params=query, headers=headers) as response:
-            if response.status >= 300:
-                raise ClientError(f"watch of {path} returned {response.status}: {await response.text()}")
-            while line := await response.content.readline():
-                event = json.loads(line)
-                yield event["type"], event["object"]
-        raise ClientError(f"the watch of {path} ended; check that the platform is still running")
 
     async def dead_letters(self, parser_id: str, event_id: str = "") -> list[str]:
         """Return the reasons for a function's dead letters, oldest first."""

@@ -1,20 +1,24 @@
-"""Deploys, invokes and deletes a function, and tracks it through the platform's events."""
+"""Deploys a folder with the code of `kn-lambda deploy`, and invokes and deletes it through the Broker."""
 
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable
+from concurrent.futures import Future
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeVar
 
-from components import naming
 from kn_common import textfiles
+from kn_common.system import REAL
+from kn_lambda import rollout
+from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment
 from kn_lambda.errors import CommandError
-from kn_lambda.function_yaml import read_manifest
-from kn_lambda.spec_variables import choose_secrets, expand_secrets
-from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector, source_prefix
-from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET
+from kn_lambda.flags import default_flags
+from kn_lambda.output import Output
+from kn_lambda.plans import other_user_flag, send_change
+from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector
+from local.emulator.addresses import NAMESPACE
 from local.event_recorder import EventRecorder, RecordedEvent
 from local.progress import Phase, Timeline
 
@@ -27,9 +31,10 @@ _DEFAULT_TIMEOUT = 60
 _CORE_OBJECTS = [
     f"/api/v1/namespaces/{NAMESPACE}/{name}" for name in ("pods", "configmaps", "serviceaccounts")
 ]
-_SECRETS = f"/api/v1/namespaces/{NAMESPACE}/secrets"
 _POLL_SECONDS = 1.0
 """Interval in seconds for checking whether an event has become a dead letter."""
+
+T = TypeVar("T")
 
 
 class DeployFailed(Exception):
@@ -43,8 +48,6 @@ class Example:
     folder: Path
     data: dict[str, Any]
     expected: dict[str, Any]
-    spec: dict[str, Any] = field(default_factory=dict)
-    """The `spec` from its function.yaml. If empty, the defaults apply."""
 
     @property
     def parser_id(self) -> str:
@@ -58,7 +61,7 @@ class Example:
 
     @classmethod
     def load(cls, folder: Path) -> "Example":
-        """Read `event.json`, `expected.json` and `function.yaml`, if they exist."""
+        """Read `event.json` and `expected.json`, if they exist."""
 
         def read(name: str) -> dict[str, Any]:
             path = folder / name
@@ -72,11 +75,7 @@ class Example:
         folder = folder.resolve()
         if not folder.is_dir():
             raise DeployFailed(f"{folder} is not a folder; specify a function folder, such as examples/hello")
-        try:
-            spec = read_manifest(folder).get("spec") or {}
-        except CommandError as error:
-            raise DeployFailed(error.message) from None
-        return cls(folder, read("event.json"), read("expected.json"), spec)
+        return cls(folder, read("event.json"), read("expected.json"))
 
 
 def find_mismatches(expected: Any, actual: Any, path: str = "answer") -> list[str]:
@@ -119,6 +118,8 @@ class Deployment:
                 yield notes
         except TimeoutError:
             self._fail(f"{phase.value} timed out after {limit} s{await self._describe_dead_letters()}")
+        except CommandError as error:
+            self._fail("\n  ".join(filter(None, (error.message, error.remedy))))
         self.timeline.end("".join(notes))
         self._show(self.timeline)
 
@@ -134,52 +135,40 @@ class Deployment:
 
     async def deploy(self) -> None:
         """Upload, build and deploy the function. Raises DeployFailed."""
+        name, folder = f"{TENANT}/{self.example.parser_id}", self.example.folder
+        flags = default_flags("deploy", folder=str(folder), name=name, yes=True)
+        service, output = self._client.connect_service(), Output(quiet=True)
         async with self._phase(Phase.UPLOAD) as notes:
-            try:
-                count = await self._client.put_code(self.example.folder, self.example.parser_id)
-            except CommandError as error:
-                self._fail(error.message)
-            notes.append(f"{count} files")
-        async with self._phase(Phase.START) as notes:
-            reply = await self._start_build()
-            notes.append(f"{reply['status']}: {reply.get('job_name') or reply.get('message', '')}")
-        if reply["status"] == "skipped" or "job_name" not in reply:
-            return
-        async with self._phase(Phase.BUILD) as notes:
-            result = await self._recorder.wait_for(
-                lambda seen: (
-                    seen.type in (LEGACY_TYPE_PREFIX + "build.complete", LEGACY_TYPE_PREFIX + "build.failed")
-                    and seen.data.get("job_name") == reply["job_name"]
-                )
+            _, data, _ = await _run_in_thread(
+                lambda: prepare_deployment(flags, service, output, announce=False)
             )
-            if result.type.endswith("failed"):
-                failure = result.data
-                self._fail(f"{failure['reason']}: {failure['message']}\n{failure.get('log_tail', '')}")
-            notes.append(str(result.data.get("image_digest", "")))
+            notes.append(f"{await self._client.put_code(folder, self.example.parser_id)} files")
+        async with self._phase(Phase.START) as notes:
+            reply = await _run_in_thread(lambda: send_change(service, EVENT_TYPE, data, flags, name))
+            if reply["status"] == "parked":
+                command = f"kn-lambda approve {reply['plan_id']}{other_user_flag(service)}"
+                self._fail(f"the change is pending approval; to approve it: {command}")
+            notes.append(f"{reply['status']}: {reply.get('job_name') or reply['message']}")
+        build_id = reply["build_id"] if reply["status"] in ("started", "queued") else ""
+        if build_id:
+            async with self._phase(Phase.BUILD) as notes:
+                notes.append(await self._wait_for_image(reply["job_name"]))
         async with self._phase(Phase.ROLLOUT) as notes:
-            rollout_reply = await self._wait_for_reply(result.attributes["id"])
-            notes.append(await self._wait_until_ready(str(rollout_reply["service_name"])))
+            deadline = rollout.deadline(flags.timeout)
+            function = await _run_in_thread(
+                lambda: rollout.wait(service, name, reply.get("revision"), deadline, output, build_id)
+            )
+            notes.append(function["url"] or "")
 
-    async def _start_build(self) -> dict[str, Any]:
-        """Request a build of the uploaded code, with the example's spec if it has one."""
-        if not self.example.spec:
-            return await self._request("build.start", {})
-        location = {"bucket": SOURCE_BUCKET, "key": source_prefix(self.example.parser_id)}
-        spec = {**await self._expand_secrets(), "source": {"type": "s3", "s3": location}}
-        return await self._request("command.function.deploy", {"spec": spec}, TYPE_PREFIX)
-
-    async def _expand_secrets(self) -> dict[str, Any]:
-        """Return the example's spec with references in place of `secrets`. Raises DeployFailed."""
-        keys, function = self.example.spec.get("secrets") or (), self.example.parser_id
-        secrets = (await self._client.api("GET", _SECRETS))["items"] if keys else []
-        stored = {secret["metadata"]["name"]: secret.get("data") or {} for secret in secrets}
-        own_keys = stored.get(naming.function_secret(TENANT, function), ())
-        secrets_by_key = choose_secrets(f"{TENANT}/{function}", keys, own_keys)
-        for key, secret in secrets_by_key.items():
-            if key not in stored.get(secret, ()):
-                command = f"secret set {TENANT}/{function} {key}"
-                self._fail(f"the secret {key} has no value; store it with `kn-lambda {command}`")
-        return expand_secrets(self.example.spec, secrets_by_key)
+    async def _wait_for_image(self, job_name: str) -> str:
+        """Return the digest of a build's image. The build's event marks its end, unlike its polled log."""
+        types = (LEGACY_TYPE_PREFIX + "build.complete", LEGACY_TYPE_PREFIX + "build.failed")
+        event = await self._recorder.wait_for(
+            lambda event: event.type in types and event.data.get("job_name") == job_name
+        )
+        if event.type.endswith("failed"):
+            self._fail(f"{event.data['reason']}: {event.data['message']}\n{event.data.get('log_tail', '')}")
+        return str(event.data.get("image_digest", ""))
 
     async def call(self, phase: Phase = Phase.FIRST_CALL) -> None:
         """Send a parser.start event through the Broker and store the function's result.
@@ -207,27 +196,17 @@ class Deployment:
     async def delete(self) -> None:
         """Send service.delete and wait until all objects of the function are deleted. Raises DeployFailed."""
         async with self._phase(Phase.DELETE) as notes:
-            reply = await self._request("service.delete", {"reason": "the demo has finished"})
+            event_id = await self._send("service.delete", {"reason": "the demo has finished"})
+            reply = await self._wait_for_outcome(
+                event_id,
+                lambda event: event.type.endswith(".reply") and event.data.get("event_id") == event_id,
+            )
             for path in (SERVICES, TRIGGERS, JOBS, *_CORE_OBJECTS):
                 await self._client.wait_until_deleted(path, self._labels)
-            notes.append(reply["status"])
+            notes.append(reply.data["status"])
 
-    async def _send(self, suffix: str, data: dict[str, Any], prefix: str = LEGACY_TYPE_PREFIX) -> str:
-        return await self._client.send(prefix + suffix, data={**data, **self._ids}, **self._ids)
-
-    async def _request(
-        self, suffix: str, data: dict[str, Any], prefix: str = LEGACY_TYPE_PREFIX
-    ) -> dict[str, Any]:
-        return await self._wait_for_reply(await self._send(suffix, data, prefix))
-
-    async def _wait_for_reply(self, event_id: str) -> dict[str, Any]:
-        """Return the control plane's reply to an event, as delivered by the Broker."""
-
-        def is_reply(event: RecordedEvent) -> bool:
-            return event.type.endswith(".reply") and event.data.get("event_id") == event_id
-
-        reply: dict[str, Any] = (await self._wait_for_outcome(event_id, is_reply)).data
-        return reply
+    async def _send(self, suffix: str, data: dict[str, Any]) -> str:
+        return await self._client.send(LEGACY_TYPE_PREFIX + suffix, data={**data, **self._ids}, **self._ids)
 
     async def _wait_for_outcome(
         self, event_id: str, matches: Callable[[RecordedEvent], bool]
@@ -245,16 +224,17 @@ class Deployment:
         finally:
             waiter.cancel()
 
-    async def _wait_until_ready(self, name: str) -> str:
-        """Wait until the Knative Service's latest generation is ready, and return its URL."""
-        async for _, service in self._client.watch(SERVICES, self._labels):
-            status, meta = service.get("status", {}), service["metadata"]
-            conditions = {c["type"]: c for c in status.get("conditions", [])}
-            ready = conditions.get("Ready", {})
-            if meta["name"] != name or status.get("observedGeneration") != meta.get("generation"):
-                continue
-            if ready.get("status") == "True":
-                return str(status["url"])
-            if ready.get("status") == "False":
-                self._fail(f"{name} is not ready: {ready.get('reason')}: {ready.get('message')}")
-        raise DeployFailed(f"the watch of {name} ended before it was ready")
+
+async def _run_in_thread(work: Callable[[], T]) -> T:
+    """Run a blocking call of the CLI. With `asyncio.to_thread`, Ctrl-C would wait for the call to end."""
+    result: Future[T] = Future()
+    result.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            result.set_result(work())
+        except Exception as error:
+            result.set_exception(error)
+
+    REAL.spawn(run, name="deployment")
+    return await asyncio.wrap_future(result)

@@ -30,7 +30,7 @@ class Phase(enum.StrEnum):
 
 _PHASE_DESCRIPTIONS: Final = {
     Phase.UPLOAD: "upload of the code to the bucket",
-    Phase.START: "build.start to Job",
+    Phase.START: "service.update to Job",
     Phase.BUILD: "Job to image",
     Phase.ROLLOUT: "build.complete to ready",
     Phase.FIRST_CALL: "parser.start to first response",

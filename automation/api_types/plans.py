@@ -115,6 +115,7 @@ class ReplyJson(PlanJson):
     notes: NotRequired[list[str]]
     events: NotRequired[list[str]]
     build_id: NotRequired[str]
+    job_name: NotRequired[str]
     revision: NotRequired[int]
     restored: NotRequired[int]
     trial_id: NotRequired[str]

@@ -68,7 +68,7 @@ def test_table_has_column_per_reached_phase():
     assert lines(console)[1:] == [
         *rows,
         "upload: upload of the code to the bucket",
-        "start: build.start to Job",
+        "start: service.update to Job",
     ]
 
 
