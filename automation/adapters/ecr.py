@@ -7,7 +7,6 @@ changed.
 import json
 import logging
 import threading
-import time
 from collections.abc import Callable
 from functools import partial
 from typing import IO, Any, Final
@@ -29,6 +28,7 @@ from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
 from kn_common.aws_sessions import create_session
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
@@ -58,8 +58,7 @@ class Ecr(ImageRegistry):
         self._region = cloud.region
         self._cached_client: Any = None
         self._lock = threading.Lock()
-        self._exists_until: dict[str, float] = {}
-        """Repositories, with the time until which they are assumed to exist."""
+        self._existing_repositories = ExpiringCache[str, bool](EXISTENCE_CACHE_SECONDS)
 
     def is_tag_taken(self, image: str) -> bool:
         """See ImageRegistry.
@@ -114,7 +113,7 @@ class Ecr(ImageRegistry):
         )
 
     def _ensure_repository(self, name: str, immutable: bool, expire_days: int) -> None:
-        if time.monotonic() < self._exists_until.get(name, 0.0):
+        if self._existing_repositories.get(name):
             return
         owner = {"registryId": self._account}
         existing = self._request(
@@ -137,7 +136,7 @@ class Ecr(ImageRegistry):
                 lambda: self._client.put_lifecycle_policy(**repository_id, lifecyclePolicyText=policy),
             )
             _LOG.info("created repository", extra={"kl_repository": name})
-        self._exists_until[name] = time.monotonic() + EXISTENCE_CACHE_SECONDS
+        self._existing_repositories.put(name, True)
 
     def _repository_settings(self, name: str, immutable: bool) -> dict[str, Any]:
         key = self._settings.registry_kms_key_arn

@@ -8,6 +8,7 @@ from typing import Final, Protocol
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.address_status import AddressProblem, Json, find_problem
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import REAL, System
 
 CACHE_SECONDS: Final = 5.0
@@ -33,10 +34,8 @@ class PublicAddresses:
     """
 
     def __init__(self, cluster: AddressReader, system: System = REAL) -> None:
-        self._system = system
         self._cluster = cluster
-        self._cache: dict[str, tuple[float, Sequence[Json]]] = {}
-        """Expiry time and objects by kind."""
+        self._objects_by_kind = ExpiringCache[str, Sequence[Json]](CACHE_SECONDS, system)
         self._lock = system.lock()
 
     def find_problems(
@@ -55,12 +54,11 @@ class PublicAddresses:
 
     def _list_cached(self, api_version: str, kind: str) -> Sequence[Json]:
         with self._lock:
-            expires_at, objects = self._cache.get(kind, (0.0, ()))
-            if self._system.monotonic() >= expires_at:
-                try:
-                    objects = self._cluster.list_objects(api_version, kind)
-                except DependencyUnavailable as error:  # the address is still reported, without the reason
-                    _LOG.debug("cannot read cert-manager's objects", extra={"kl_error": error.message})
-                    objects = ()
-                self._cache[kind] = self._system.monotonic() + CACHE_SECONDS, objects
-            return objects
+            return self._objects_by_kind.get_or_load(kind, lambda: self._list(api_version, kind))
+
+    def _list(self, api_version: str, kind: str) -> Sequence[Json]:
+        try:
+            return self._cluster.list_objects(api_version, kind)
+        except DependencyUnavailable as error:  # the address is still reported, without the reason
+            _LOG.debug("cannot read cert-manager's objects", extra={"kl_error": error.message})
+            return ()

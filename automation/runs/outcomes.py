@@ -10,6 +10,7 @@ from automation.functions.rollback_evidence import Outcome, count_outcomes
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import CALL
 from automation.runs.store import Query, RunStore
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import REAL, System
 
 CACHE_SECONDS: Final = 30.0
@@ -31,22 +32,18 @@ class RecentOutcomes:
     def __init__(self, history: InvocationHistory, runs: RunStore, system: System = REAL) -> None:
         self._history = history
         self._runs = runs
-        self._system = system
         self._readers = BoundedExecutor(what="invocation histories are being read", system=system)
-        self._cache: dict[OutcomeQuery, tuple[float, Mapping[Outcome, int]]] = {}
-        """Outcomes with their expiry times."""
+        self._cache = ExpiringCache[OutcomeQuery, Mapping[Outcome, int]](CACHE_SECONDS, system)
 
     async def count(self, query: OutcomeQuery, *, fresh: bool) -> Mapping[Outcome, int]:
         """Return the counts of the outcomes, which may be cached unless `fresh` is set.
 
         Raises PlatformError.
         """
-        now = self._system.monotonic()
-        self._cache = {key: cached for key, cached in self._cache.items() if cached[0] > now}
-        if fresh or query not in self._cache:
+        if fresh or (outcomes := self._cache.get(query)) is None:
             outcomes = await self._readers.run(lambda: self._read(query), requester(query.function.owner))
-            self._cache[query] = now + CACHE_SECONDS, outcomes
-        return self._cache[query][1]
+            self._cache.put(query, outcomes)
+        return outcomes
 
     def close(self) -> None:
         """Stop accepting requests."""

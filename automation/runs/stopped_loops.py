@@ -6,6 +6,7 @@ from typing import Final
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import LOOP_STOPPED
 from automation.runs.record import FAILURE_RESPONSE, Entry, TriggeringEvent
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
 INTERVAL_SECONDS: Final = 15.0
@@ -17,17 +18,13 @@ class StoppedLoops:
 
     def __init__(self, system: System) -> None:
         self._system = system
-        self._recorded: set[FunctionId] = set()
-        self._expires_at = 0.0
+        self._recorded = ExpiringCache[FunctionId, bool](INTERVAL_SECONDS, system)
 
     def sample(self, function: FunctionId, attributes: Mapping[str, str], reason: str) -> Entry | None:
         """Return the entry for an event that a function did not get, or None if there is a recent one."""
-        now = self._system.monotonic()
-        if now >= self._expires_at:
-            self._recorded, self._expires_at = set(), now + INTERVAL_SECONDS
-        if function in self._recorded:
+        if self._recorded.get(function):
             return None
-        self._recorded.add(function)
+        self._recorded.put(function, True)
         return Entry(
             kind=FAILURE_RESPONSE,
             function=function,

@@ -29,6 +29,7 @@ from automation.runs.record import (
     milliseconds,
 )
 from components import stages
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
@@ -285,7 +286,7 @@ class Runs:
         self._system = system
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read", system=system)
-        self._counts: dict[str, _CachedCounts] = {}
+        self._counts = ExpiringCache[str, _CachedCounts](COUNT_CACHE_SECONDS, system)
         """Cached failures by tenant. Those of all tenants have an empty key."""
         self._failed_runs_cache: dict[Failures, tuple[float, tuple[Run, ...]]] = {}
         """Cached runs for lists, with their expiry times."""
@@ -341,15 +342,12 @@ class Runs:
 
     async def _count(self, tenant: str, read: Callable[[], FailureCounts]) -> FailureCounts:
         now, write_count = self._system.monotonic(), self._store.write_count
-        self._counts = {
-            name: cached for name, cached in self._counts.items() if now - cached.at <= COUNT_CACHE_SECONDS
-        }
         cached = self._counts.get(tenant)
         # An incomplete count is the most expensive one, and repeating it sooner would not make it exact.
         is_outdated = cached and cached.counts.is_complete and cached.write_count != write_count
         if cached is None or (is_outdated and now - cached.at > _MIN_CACHE_SECONDS):
             cached = _CachedCounts(await self._readers.run(read, requester()), now, write_count)
-            self._counts[tenant] = cached
+            self._counts.put(tenant, cached)
         return cached.counts
 
     async def failed(self, failures: Failures | None, *, fresh: bool = False) -> tuple[Run, ...]:

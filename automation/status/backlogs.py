@@ -9,7 +9,6 @@ together with the overflow in the dead-letter queue.
 import asyncio
 import contextlib
 import logging
-import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -25,6 +24,7 @@ from automation.ports import Topology
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.rabbitmq_topology import backlog_queue
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
 READ_TIMEOUT_SECONDS: Final = 2.0
@@ -103,9 +103,8 @@ class Backlogs:
         self._topology = topology if settings.triggers else None
         self._get_queues = get_queues
         self._get_state = get_state
-        self._system = system
         self._threads = BoundedExecutor(what="requests about backlogs are in progress", system=system)
-        self._cached = -math.inf, DeliveryReport()
+        self._report_cache = ExpiringCache[None, DeliveryReport](REPORT_CACHE_SECONDS, system)
 
     async def observe(self, function: FunctionId) -> Backlog | None:
         """Return a function's backlog, or None if this process observes none."""
@@ -163,15 +162,11 @@ class Backlogs:
         return replace(backlog, events=(backlog.events or 0) + count, age_seconds=None) if count else backlog
 
     def _read_report(self) -> DeliveryReport:
-        expires_at, report = self._cached
-        if self._reports and expires_at <= self._system.monotonic():
-            report = self._reports.read()
-            self._cached = self._system.monotonic() + REPORT_CACHE_SECONDS, report
-        return report
+        return self._report_cache.get_or_load(None, self._reports.read) if self._reports else DeliveryReport()
 
     def _purge(self, function: FunctionId) -> Purged:
         purged = self._require_queues().purge(function, self._all_queues(function))
-        self._cached = -math.inf, DeliveryReport()
+        self._report_cache.clear()
         return purged
 
     def _purge_if_deleted(self, function: FunctionId) -> None:

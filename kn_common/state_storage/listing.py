@@ -11,12 +11,11 @@ from typing import Final, NamedTuple
 from kn_common.state_storage.backend import Backend
 from kn_common.state_storage.compression import EXTENSIONS
 from kn_common.state_storage.stack_names import StackRef, is_name
-from kn_common.system import REAL, System
 
 STACKS: Final = ".pulumi/stacks"
 CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")
 KEY_CACHE_SECONDS: Final = 60.0
-"""How long checkpoint keys are cached, in seconds."""
+"""How long checkpoint keys are cached. Another process may change a key, by using another compression."""
 _SEPARATOR: Final = re.compile(r"[-.]")
 """Characters in stack names that sort before the `.json` suffix."""
 
@@ -77,30 +76,3 @@ def _exists(backend: Backend, stack: StackRef) -> bool:
 def checkpoint_keys(stack: StackRef) -> list[str]:
     """Return the keys that a stack's checkpoint may have."""
     return [stack.checkpoint_key + extension for extension in EXTENSIONS.values()]
-
-
-class CheckpointKeyCache:
-    """Caches the keys of listed, read and written checkpoints for 60 seconds. Thread-safe.
-
-    The TTL is short because another process may write the checkpoint with different compression, which
-    changes its key.
-    """
-
-    def __init__(self, system: System = REAL) -> None:
-        self._system = system
-        self._keys: dict[StackRef, tuple[float, str]] = {}
-        self._lock = system.lock()
-
-    def remember(self, stack: StackRef, key: str) -> None:
-        """Cache a stack's checkpoint key."""
-        now = self._system.monotonic()
-        with self._lock:
-            self._keys.pop(stack, None)
-            self._keys[stack] = now, key
-            while now - next(iter(self._keys.values()))[0] > KEY_CACHE_SECONDS:
-                del self._keys[next(iter(self._keys))]
-
-    def key(self, stack: StackRef) -> str:
-        """Return the cached key, or an empty string if it is unknown or has expired."""
-        cached_at, key = self._keys.get(stack, (0.0, ""))
-        return key if self._system.monotonic() - cached_at <= KEY_CACHE_SECONDS else ""

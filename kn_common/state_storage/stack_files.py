@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.state_storage import compression, locks
 from kn_common.state_storage.backend import Backend, RemoteBackend
 from kn_common.state_storage.compression import EXTENSIONS, Compression
@@ -20,8 +21,8 @@ from kn_common.state_storage.errors import CheckpointRefused, StackNotFound
 from kn_common.state_storage.history import History
 from kn_common.state_storage.listing import (
     CHECKPOINT,
+    KEY_CACHE_SECONDS,
     STACKS,
-    CheckpointKeyCache,
     ListedStack,
     checkpoint_keys,
     list_stacks,
@@ -109,7 +110,7 @@ class Storage:
             system=system,
         )
         self._options = options
-        self._key_cache = CheckpointKeyCache(system)
+        self._key_cache = ExpiringCache[StackRef, str](KEY_CACHE_SECONDS, system)
         self._first_read = system.lock()
         self._is_meta_checked = False
         self._locked_stacks: dict[StackRef, _LockedStack] = {}
@@ -146,7 +147,7 @@ class Storage:
         self._check_meta(create=True)
         check_locks = partial(locks.raise_if_locked, self.backend, stack)
         state = self._locked_stacks[stack] = _LockedStack(look=self._requests.submit(check_locks))
-        if self._remote and (key := self._key_cache.key(stack)) and (content := self._remote.recent(key)):
+        if self._remote and (key := self._key_cache.get(stack)) and (content := self._remote.recent(key)):
             # This is the state that the caller based its decision on. If it has changed, the first write is
             # rejected.
             state.present, state.content = [key], content
@@ -179,7 +180,7 @@ class Storage:
         """
         self._check_meta(create=False)
         state = None if fresh else self._locked_stacks.get(stack)
-        if state is None and (key := self._key_cache.key(stack)) and (data := self.backend.read(key)):
+        if state is None and (key := self._key_cache.get(stack)) and (data := self.backend.read(key)):
             return compression.decompress(data, f"{self.backend.url}/{key}")
         if state:
             self._locked_state(stack)
@@ -255,7 +256,7 @@ class Storage:
     def _remember_key(self, stack: StackRef, key: str) -> None:
         """Cache the key of a stack's only checkpoint, if a lookup costs as much as a read."""
         if self._remote:
-            self._key_cache.remember(stack, key)
+            self._key_cache.put(stack, key)
 
     def record(self, stack: StackRef, entry: Mapping[str, Any], checkpoint: bytes) -> None:
         """Add a history entry with the current checkpoint, and a backup of the checkpoint."""
@@ -274,7 +275,7 @@ class Storage:
         """
         for entry in list_stacks(self.backend, project, prefix, after):
             if entry.key:
-                self._key_cache.remember(StackRef(project, entry.name), entry.key)
+                self._key_cache.put(StackRef(project, entry.name), entry.key)
             yield entry
 
     def projects(self) -> list[str]:

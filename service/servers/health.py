@@ -8,6 +8,7 @@ from typing import Final
 
 from starlette.requests import Request
 
+from kn_common.expiring_cache import ExpiringCache
 from service import VERSION
 from service.http.responses import JSONResponse
 from service.routes.routing import Endpoint, Handle
@@ -31,7 +32,7 @@ class Health:
         self._survives_outages = survives_outages
         self._has_worked = False
         self._draining_since: float | None = None
-        self._latest: tuple[float, Mapping[str, str]] | None = None
+        self._states = ExpiringCache[None, Mapping[str, str]](CACHE_SECONDS)
         self._checking = asyncio.Lock()
         self.since = datetime.datetime.now(datetime.UTC)
         """The start time of this process."""
@@ -66,9 +67,8 @@ class Health:
         Concurrent callers share one check.
         """
         async with self._checking:
-            if self._latest and time.monotonic() - self._latest[0] < CACHE_SECONDS:
-                return self._latest[1]
-            return await self._check_dependencies()
+            states = self._states.get(None)
+            return await self._check_dependencies() if states is None else states
 
     async def _live(self, request: Request) -> JSONResponse:
         """Return 200. Dependencies are ignored, because restarting this process would not fix them."""
@@ -85,6 +85,4 @@ class Health:
         return JSONResponse(body, status_code=200 if is_ready else 503)
 
     async def _check_dependencies(self) -> Mapping[str, str]:
-        states = await self._check()
-        self._latest = time.monotonic(), states
-        return states
+        return self._states.put(None, await self._check())
