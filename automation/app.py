@@ -1,6 +1,7 @@
 """Creates the components of the control plane, dispatches events to them, and shuts them down.
 
-Endpoints call the components directly. `automation.assembly` creates the dependencies and the periodic tasks.
+`service.app` passes endpoints the components that they use. `automation.assembly` creates the dependencies
+and the periodic tasks.
 """
 
 import asyncio
@@ -76,6 +77,7 @@ from automation.stages.manager import StageManager
 from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.live_status import LiveStatus
 from automation.stored_tokens import StoredTokens
+from automation.tenant_usage import TenantUsage
 from automation.updates import event_admission, event_processor, secret_rotation
 from automation.updates.event_queues import EventQueues
 from automation.updates.secret_rotation import SecretRotation
@@ -181,6 +183,13 @@ class Automation:
             else None
         )
         self.usage_reports = close_first(UsageReports(deps.objects, clock, system))
+        self.tenant_usage = TenantUsage(
+            quotas=deps.quotas,
+            storage_quota=deps.storage_quota,
+            build_queue=deps.build_queue,
+            job_runs=deps.job_runs,
+            objects=deps.objects,
+        )
         self._statistics = close_first(InvocationStatistics(deps.calls, system) if deps.calls else None)
 
         # Invocations.

@@ -1,7 +1,7 @@
 """The dependencies of the automation: a client for each external system, and the stores built on them.
 
-A process has one `Dependencies`, which `assembly` creates. Only endpoints and the modules that coordinate
-many stores, such as `app` and `event_processor`, use it. Other modules take what they need as arguments.
+A process has one `Dependencies`, which `assembly` creates. Only the modules that coordinate many stores, such
+as `app` and `event_processor`, use it. Other modules and all endpoints take what they need as arguments.
 """
 
 import datetime

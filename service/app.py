@@ -15,8 +15,12 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.concurrency.resources import Resources
 from automation.concurrency.threads import FairSemaphore
+from automation.events.model import Event
 from automation.ports import NULL_TRACER, Tracer
+from automation.runs.record import Run
+from automation.runs.traces import Trace, find_trace
 from components.stages import owner_of
+from service.auth.data_access import DataAccess
 from service.auth.event_signatures import Signatures
 from service.auth.sessions import Sessions
 from service.auth.tokens import Tokens
@@ -34,6 +38,7 @@ from service.endpoints.record_endpoint import RecordEndpoint
 from service.events.event_handler import CloudEventHandler
 from service.events.event_quota import EventQuota
 from service.events.rejected_events import RejectedEvents
+from service.events.tenant_events import restrict_event
 from service.http.rate_limits import FairRate
 from service.http.request_body import MAX_IN_FLIGHT_BYTES, read_body
 from service.http.throttle import Throttle
@@ -87,16 +92,46 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         count = min(count, 1) if throttle.is_throttled(owner_of(tenant_id)) else count
         return event_quota.charge_available(tenant_id, count, leaves_room=leaves_room)
 
+    def restrict_to_tenant(event: Event, tenant: str) -> Event:
+        return restrict_event(event, tenant, deps.settings, automation.subscribers)
+
+    deps = automation.deps
     metrics, health = Metrics(lambda: automation.event_queues.stats), Health(check, survives_outages=True)
-    event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
+    event_quota = EventQuota(lambda: deps.quotas, time.monotonic)
     throttle, clients = Throttle(), Resources()
     automation.charge_returned_events = charge_returned_events
+    data_access = functools.partial(
+        DataAccess,
+        lookups=automation.lookups,
+        live_status=automation.live_status,
+        logs=automation.correlated_logs,
+    )
+    cloud_events = CloudEventHandler(
+        automation.handle,
+        metrics,
+        settings,
+        tracer,
+        event_quota,
+        restrict_event=restrict_to_tenant,
+        store_event=lambda plan_id, message: automation.readers.call(
+            deps.plans.store_event, plan_id, message
+        ),
+    )
+    letters = DeadLetterGateway(
+        settings.dead_letters_url,
+        data_access=data_access,
+        runs=automation.runs,
+        lookups=automation.lookups,
+        process_exits=automation.process_exits,
+        settings=deps.settings,
+    )
     service = ServiceDependencies(
         settings=settings,
-        automation=automation,
-        cloud_events=CloudEventHandler(automation, metrics, settings, tracer, event_quota),
+        readers=automation.readers,
+        data_access=data_access,
+        cloud_events=cloud_events,
         event_quota=event_quota,
-        letters=clients.add(DeadLetterGateway(settings.dead_letters_url, automation)),
+        letters=clients.add(letters),
         health=health,
         metrics=metrics,
         throttle=throttle,
@@ -125,39 +160,41 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
     rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
-    environment_status = environment.EnvironmentStatus(service)
-    deliveries = clients.add(DeliveryEndpoint(service, event_authenticator, rejected_events))
-    build_results = BuildResultEndpoint(service)
+    deliveries = clients.add(
+        DeliveryEndpoint(service, event_authenticator, rejected_events, automation.lookups, deps.settings)
+    )
+    build_results = BuildResultEndpoint(service, deps.builds, deps.state)
+    events = EventEndpoints(
+        service,
+        event_authenticator,
+        rejected_events,
+        lookups=automation.lookups,
+        custom_events=automation.custom_events,
+        invoker=automation.invoker,
+    )
+    publishing = PublishEndpoint(
+        service, automation.lookups, automation.custom_events, deps.settings.namespace
+    )
+    records = RecordEndpoint(
+        service,
+        records=automation.records,
+        meter=automation.meter,
+        periodic_tasks=automation.periodic_tasks,
+        settings=deps.settings,
+    )
     endpoints = [
         *build_results.endpoints(),
-        *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
+        *events.endpoints(),
         *deliveries.endpoints(),
-        *PublishEndpoint(service).endpoints(),
-        *RecordEndpoint(service).endpoints(),
+        *publishing.endpoints(),
+        *records.endpoints(),
         *health.endpoints(scrape),
         *event_schemas.endpoints(service),
-        *code.endpoints(automation.code, settings.body_timeout_seconds),
-        *plans.endpoints(service),
-        *functions.endpoints(service),
-        *builds.endpoints(service, automation.builds, automation.provenance),
-        *logs.endpoints(service),
-        *runs.endpoints(service),
-        *traces.endpoints(service),
-        *secrets.endpoints(service, automation.secrets, automation.secret_rotation),
-        *stages.endpoints(automation.stages),
-        *tenants.endpoints(service),
-        *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
-        *service.letters.endpoints(),
-        *environment.endpoints(service, environment_status),
+        *_create_user_endpoints(automation, service, tokens, sessions, read_rate),
     ]
-    if sessions:
-        from service import console_pages  # Imported lazily, because it loads the templates.
-
-        console = console_pages.Console(**vars(service), conditions=environment_status.conditions)
-        endpoints += console_pages.endpoints(console, sessions, read_rate)
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port, api=settings.api_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
-    is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
+    is_restricted = functools.partial(durable_sdk_api.is_data_restricted, service, automation.durable_runs)
     aws_endpoints = durable_sdk_api.endpoints(
         lambda: automation.durable_runs, read_runs, is_restricted, event_quota.charge
     )
@@ -201,6 +238,105 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     app.router.redirect_slashes = False
     app.state.metrics = metrics
     return app
+
+
+def _create_user_endpoints(
+    automation: Automation,
+    service: ServiceDependencies,
+    tokens: Tokens,
+    sessions: Sessions | None,
+    read_rate: FairRate,
+) -> list[routing.Endpoint]:
+    """Return the endpoints of the REST API and, with `sessions`, of the console."""
+    deps, live_status = automation.deps, automation.live_status
+    environment_status = environment.EnvironmentStatus(
+        service,
+        live_status=live_status,
+        backlogs=automation.backlogs,
+        health_monitor=automation.health_monitor,
+        renewals=deps.renewals,
+        task_failures=automation.task_failures,
+        broker=deps.broker,
+        images=deps.images,
+        system=deps.system,
+    )
+    run_api = runs.RunDependencies(
+        **vars(service),
+        runs=automation.runs,
+        records=automation.records,
+        invocation_history=deps.invocation_history,
+        durable_runs=automation.durable_runs,
+        job_runs=deps.job_runs,
+        function_logs=automation.function_logs,
+        live_status=live_status,
+        periodic_tasks=automation.periodic_tasks,
+    )
+    plan_api = plans.PlanDependencies(
+        **vars(service),
+        plans=deps.plans,
+        planner=deps.planner,
+        secret_changes=deps.secret_changes,
+        secret_rotation=automation.secret_rotation,
+        stages=automation.stages,
+        clock=deps.clock,
+    )
+
+    def read_trace(run: Run) -> Trace:
+        return find_trace(run, deps.function_list, deps.runs, deps.invocation_history)
+
+    endpoints = [
+        *code.endpoints(automation.code, service.settings.body_timeout_seconds),
+        *plans.endpoints(plan_api),
+        *functions.endpoints(
+            service,
+            live_status=live_status,
+            check_drift=automation.check_drift,
+            backlogs=automation.backlogs,
+            audit_log=automation.audit_log,
+            history=deps.invocation_history,
+            health_monitor=automation.health_monitor,
+            restorer=automation.restorer,
+            restore_function=automation.restore,
+        ),
+        *builds.endpoints(service, automation.builds, automation.provenance),
+        *logs.endpoints(service, automation.function_logs, live_status),
+        *runs.endpoints(run_api, automation.durable_checks),
+        *traces.endpoints(run_api, read_trace),
+        *secrets.endpoints(service, automation.secrets, automation.secret_rotation, deps.secret_changes),
+        *stages.endpoints(automation.stages),
+        *tenants.endpoints(
+            service,
+            settings=deps.settings,
+            tenant_usage=automation.tenant_usage,
+            stored_tokens=automation.stored_tokens,
+            usage_reports=automation.usage_reports,
+        ),
+        *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
+        *service.letters.endpoints(),
+        *environment.endpoints(service, environment_status, automation.event_queues),
+    ]
+    if not sessions:
+        return endpoints
+    from service import console_pages  # Imported lazily, because it loads the templates.
+
+    console = console_pages.Console(
+        **vars(service),
+        run_api=run_api,
+        plan_api=plan_api,
+        live_status=live_status,
+        lookups=automation.lookups,
+        code=automation.code,
+        builds=automation.builds,
+        build_queue=deps.build_queue,
+        event_queues=automation.event_queues,
+        subscribers=automation.subscribers,
+        custom_events=automation.custom_events,
+        check_drift=automation.check_drift,
+        find_trace=read_trace,
+        require_statistics=lambda: automation.calls,
+        conditions=environment_status.conditions,
+    )
+    return [*endpoints, *console_pages.endpoints(console, sessions, read_rate)]
 
 
 def _create_identities(settings: IdentitySettings) -> "Identities":

@@ -6,7 +6,7 @@ removed before it is searched, grouped or displayed. See `automation/runs/redact
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from starlette.requests import Request
 
@@ -14,16 +14,17 @@ from automation.api_types.common import OwnedJson
 from automation.api_types.functions import FunctionJson, FunctionSummaryJson
 from automation.api_types.runs import RunJson
 from automation.api_types.status import ConditionJson
-from automation.app import Automation
 from automation.dead_letters.redaction import find_function, has_event_data, redact_dead_letter, redact_group
 from automation.events.model import FunctionId
+from automation.function_lookups import FunctionLookups
 from automation.functions.conditions import Condition, Reason
 from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
-from automation.logs.event_logs import CorrelatedLine, CorrelatedLines
+from automation.logs.event_logs import CorrelatedLine, CorrelatedLines, CorrelatedLogs
 from automation.logs.lines import PodLine, correlated
 from automation.runs.record import Run
 from automation.runs.redaction import redact_error, redact_lines, redact_run, redact_steps
+from automation.status.live_status import LiveStatus
 from service.http.errors import AccessDenied
 
 Json = Mapping[str, Any]
@@ -35,15 +36,15 @@ _REASONS_WITH_DATA: Final = (Reason.CALLS_FAILED, Reason.QUESTION)
 class DataAccess:
     """Filters event data for one reader. Methods may raise Saturated."""
 
-    def __init__(self, automation: Automation, *, sees_data: bool, tenant: str) -> None:
-        self._tenant = tenant
-        self._automation = automation
-        self.sees_data = sees_data
-
-    @classmethod
-    def for_request(cls, automation: Automation, request: Request) -> Self:
-        """Create the filter for the sender of an authenticated request."""
-        return cls(automation, sees_data=request.state.holder.sees_data, tenant=request.state.holder.tenant)
+    def __init__(
+        self, request: Request, *, lookups: FunctionLookups, live_status: LiveStatus, logs: CorrelatedLogs
+    ) -> None:
+        """The reader is the sender of `request`, which must be authenticated."""
+        self.sees_data: bool = request.state.holder.sees_data
+        self._tenant: str = request.state.holder.tenant
+        self._lookups = lookups
+        self._live_status = live_status
+        self._logs = logs
 
     async def is_restricted(self, function: FunctionId) -> bool:
         """Return whether the reader may not see a function's data."""
@@ -65,7 +66,7 @@ class DataAccess:
     async def describe_runs(self, runs: Sequence[Run], limit: int | None = None) -> list[RunJson]:
         """Return runs as JSON. The first `limit` that have started include what they wait for."""
         visible = await self.runs(runs)
-        described = await self._automation.live_status.runs(visible, limit or len(visible))
+        described = await self._live_status.runs(visible, limit or len(visible))
         return [
             {**document, "waits_for": redact_steps(document["waits_for"])} if run.is_redacted else document
             for run, document in zip(visible, described, strict=True)
@@ -83,7 +84,7 @@ class DataAccess:
 
         Any string is a valid ID, so the search must not match redacted text.
         """
-        result = await self._automation.correlated_logs.find(correlation_id, since, until, self._tenant)
+        result = await self._logs.find(correlation_id, since, until, self._tenant)
         restricted = await self._find_restricted(step.function for step in result.steps)
         steps = [step for step in result.steps if step.function not in restricted]
         for function in restricted:
@@ -102,7 +103,7 @@ class DataAccess:
 
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's status, redacted as needed for the reader."""
-        status = await self._automation.live_status.status(description)
+        status = await self._live_status.status(description)
         if status.first(*_REASONS_WITH_DATA) and await self.is_restricted(_function_of(description)):
             return replace(status, conditions=tuple(map(_redact_condition, status.conditions)))
         return status
@@ -142,7 +143,7 @@ class DataAccess:
 
     async def _find_restricted(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:
         candidates = frozenset[FunctionId]() if self.sees_data else frozenset(functions)
-        return await self._automation.lookups.find_masked(candidates) if candidates else candidates
+        return await self._lookups.find_masked(candidates) if candidates else candidates
 
 
 def _function_of(record: OwnedJson) -> FunctionId:

@@ -5,7 +5,7 @@ import datetime
 import json
 import logging
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -17,7 +17,6 @@ from starlette.responses import Response
 
 from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
 from automation.adapters.http.failures import describe_response
-from automation.app import Automation
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.dead_letters.causes import SUBSCRIBER_DOWN
@@ -27,8 +26,12 @@ from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.function_lookups import FunctionLookups
+from automation.invocations.process_exits import ProcessExits
 from automation.invocations.start_events import start_event_id
 from automation.runs.record import CALL, Run
+from automation.runs.store import Runs
+from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.settings.token_rules import OPERATE
 from service.auth.data_access import DataAccess
@@ -75,8 +78,21 @@ class DeadLetterGateway:
     for process exits, and removes masked data.
     """
 
-    def __init__(self, url: str, automation: Automation) -> None:
-        self._automation = automation
+    def __init__(
+        self,
+        url: str,
+        *,
+        data_access: Callable[[Request], DataAccess],
+        runs: Runs,
+        lookups: FunctionLookups,
+        process_exits: ProcessExits,
+        settings: AutomationSettings,
+    ) -> None:
+        self._data_access = data_access
+        self._runs = runs
+        self._lookups = lookups
+        self._process_exits = process_exits
+        self._settings = settings
         self._client = DeadLetterClient(url, connections=_CONNECTIONS) if url else None
         self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
 
@@ -114,9 +130,7 @@ class DeadLetterGateway:
         document = json.loads(response.body)
         for letter in (document, *document.get("letters", ())):
             await self._name_receiver(letter)
-        visible = await DataAccess.for_request(self._automation, request).dead_letters(
-            self._add_exit_reason(document)
-        )
+        visible = await self._data_access(request).dead_letters(self._add_exit_reason(document))
         return replace(response, body=bytes(JSONResponse(visible).body))
 
     async def purge_stage(self, sessions: Sessions, tenant_id: str) -> None:
@@ -150,7 +164,7 @@ class DeadLetterGateway:
     async def _dismiss_runs(self, ids: Sequence[str], by: str) -> None:
         """Dismiss the runs of purged dead letters. The purge has succeeded, so an error is only logged."""
         try:
-            await self._automation.runs.dismiss(ids, by)
+            await self._runs.dismiss(ids, by)
         except PlatformError as error:
             logger.warning(
                 "failed to dismiss the runs of purged dead letters", extra=fields(error=error.message)
@@ -168,8 +182,8 @@ class DeadLetterGateway:
         """Replace the address through which the control plane relays a delivery with the function's own."""
         if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
             with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
-                function = await self._automation.lookups.resolve(FunctionId(*relayed.groups()))
-                letter["error_destination"] = self._automation.deps.settings.url_of(function.name)
+                function = await self._lookups.resolve(FunctionId(*relayed.groups()))
+                letter["error_destination"] = self._settings.url_of(function.name)
 
     def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:
         """Return a dead letter, with the reason if its function exited during the last delivery.
@@ -181,7 +195,7 @@ class DeadLetterGateway:
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
         dead_lettered_at = datetime.datetime.fromisoformat(timestamp)
-        process_exit = self._automation.process_exits.last_before(name, dead_lettered_at)
+        process_exit = self._process_exits.last_before(name, dead_lettered_at)
         if process_exit is None or dead_lettered_at - process_exit.at > _MAX_EXIT_DELAY:
             return letter
         letter["error_data"] = f"the function exited during this invocation: {process_exit.why}"

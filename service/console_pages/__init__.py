@@ -70,9 +70,9 @@ def _with_pending_count(pending_count: SharedQuery[int], endpoint: Endpoint) -> 
 
 
 async def _count_pending_plans(console: Console, tenant: str) -> int:
-    automation, query = console.automation, Query(third_party_id=tenant, limit=MAX_LIMIT)
+    query = Query(third_party_id=tenant, limit=MAX_LIMIT)
     try:
-        return len((await automation.readers.call(automation.deps.plans.page, query)).plans)
+        return len((await console.readers.call(console.plan_api.plans.page, query)).plans)
     except PlatformError:
         return 0
 

@@ -121,15 +121,14 @@ def _read_chunks(files: tarfile.TarFile, member: tarfile.TarInfo) -> Iterable[by
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = console.automation
 
     async def load_files(function: FunctionId, revision: int) -> ArchiveFiles:
-        with await automation.code.open_revision(function, revision) as archive:
+        with await console.code.open_revision(function, revision) as archive:
             return await asyncio.to_thread(ArchiveFiles.from_archive, archive)
 
     async def show(request: Request) -> Response:
         function = function_from_path(request)
-        description = await require_function(function, automation.live_status.describe)
+        description = await require_function(function, console.live_status.describe)
         revision_text = request.query_params.get("revision") or str(_latest_revision(description)["revision"])
         if not revision_text.isdecimal():
             raise InvalidEvent("revision: must be a revision number")
@@ -158,7 +157,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def change(request: Request) -> Response:
         function = function_from_path(request)
         form = await console.form(request)
-        description = await require_function(function, automation.live_status.describe)
+        description = await require_function(function, console.live_status.describe)
         submitted = {
             name.removeprefix(_FILE_FIELD_PREFIX): text
             for name, text in form.items()
@@ -173,7 +172,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             draft = ArchiveFiles({**current.texts, **submitted}, current.others)
             return editor(request, description, draft, revision=newest["revision"], diff=diff, outdated=True)
         changed = {path: text for path, text in submitted.items() if current.texts.get(path) != text}
-        with await automation.code.open_revision(function, newest["revision"]) as archive:
+        with await console.code.open_revision(function, newest["revision"]) as archive:
             packed_archive = await asyncio.to_thread(edit_archive, archive, changed)
         event = event_from_form({"type": f"{TYPE_PREFIX}command.service.update", "subject": str(function)})
         event["data"] = {
@@ -201,7 +200,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             function = _parse_function_id(fields.get("name", ""))
             select_tenant(request, function.third_party_id)
-            existing = await automation.live_status.describe(function)
+            existing = await console.live_status.describe(function)
             if existing and existing["phase"] != "deleted":
                 raise InvalidEvent(
                     f"{function} already exists; choose another name, or edit the code on the function's page"
@@ -230,9 +229,9 @@ async def _store_archive(
     console: Console, function: FunctionId, digest: str, archive: IO[bytes]
 ) -> dict[str, Any]:
     """Store and close an archive, and return it as `spec.source`."""
-    location = console.automation.code.location(function, digest)
+    location = console.code.location(function, digest)
     with archive:
-        await console.automation.code.put(function, location, archive)
+        await console.code.put(function, location, archive)
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
@@ -252,7 +251,7 @@ def _content_hash_of(description: FunctionJson, number: str) -> str | None:
 async def _default_name_prefix(console: Console) -> str:
     """Return the first function's tenant as a name prefix, because most users have only one."""
     try:
-        functions = (await console.automation.live_status.page(Query(limit=1))).functions
+        functions = (await console.live_status.page(Query(limit=1))).functions
     except PlatformError:
         return ""
     return f"{functions[0]['third_party_id']}/" if functions else ""

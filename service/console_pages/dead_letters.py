@@ -26,7 +26,6 @@ from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.runs.record import CALL, FAILED
 from automation.runs.run_texts import with_subject
 from automation.runs.store import MAX_LIMIT, Query
-from service.auth.data_access import DataAccess
 from service.auth.sessions import SCHEME
 from service.console_pages.responses import Console, redirect_to
 from service.http.errors import AccessDenied, NotFound
@@ -109,11 +108,9 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def failed_runs(request: Request) -> list[RunJson]:
         query = Query(third_party_id=request.state.holder.tenant, limit=MAX_LIMIT)
-        run_page = await console.automation.runs.list(query)
+        run_page = await console.run_api.runs.list(query)
         failed = [run for run in run_page.runs if run.state == FAILED]
-        return [
-            run.as_json() for run in await DataAccess.for_request(console.automation, request).runs(failed)
-        ]
+        return [run.as_json() for run in await console.data_access(request).runs(failed)]
 
     async def list_failures(request: Request) -> Response:
         if request.query_params.get("cause"):
@@ -152,7 +149,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         queue = _selected_queue(request.query_params)
         dead_letter = await _request_dlq(console, request, "GET", f"/letters/{letter_id}", place=queue)
         run = (
-            await console.automation.runs.find(display.run_of(dead_letter))
+            await console.run_api.runs.find(display.run_of(dead_letter))
             if display.run_of(dead_letter)
             else None
         )

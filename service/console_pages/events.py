@@ -142,7 +142,7 @@ def _render_custom_form(
     """Render the custom event form with the submitted values, and the subscribers of each type."""
     subscribers: dict[tuple[str, str], list[FunctionId]] = {}
     holder = request.state.holder
-    for function, declaration in sorted(console.automation.subscribers.subscriptions.items()):
+    for function, declaration in sorted(console.subscribers.subscriptions.items()):
         if not holder.may_access(function.third_party_id):
             continue
         for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*declaration).takes)):
@@ -212,7 +212,7 @@ async def _render_form(
 async def _function_names(console: Console, tenant: str) -> list[str]:
     """Return the function names to suggest. Errors are ignored, because users can type a name."""
     try:
-        page = await console.automation.live_status.page(Query(third_party_id=tenant, limit=MAX_LIMIT))
+        page = await console.live_status.page(Query(third_party_id=tenant, limit=MAX_LIMIT))
     except PlatformError:
         return []
     return [f"{function['third_party_id']}/{function['parser_id']}" for function in page.functions]

@@ -14,7 +14,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
-from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
@@ -26,7 +25,6 @@ from automation.invocations.event_routes import EventRoute
 from automation.invocations.statistics import HOURS
 from automation.runs.record import DURABLE, JOB
 from automation.secrets.function_secrets import secret_name_of
-from service.auth.data_access import DataAccess
 from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.function_list import load_day_statistics
 from service.console_pages.function_log import RecentLines
@@ -49,22 +47,22 @@ MAX_COUNTED_NEIGHBOURS: Final = 20
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation, describe = console.automation, console.automation.live_status.describe
-    logs = RecentLines(automation.function_logs)
+    describe = console.live_status.describe
+    logs = RecentLines(console.run_api.function_logs)
 
     async def function(request: Request) -> Response:
         function_id, text = (
             function_from_path(request),
             request.query_params.get("log", "").strip()[:MAX_LOG_TEXT],
         )
-        access, is_day = DataAccess.for_request(automation, request), "day" in request.query_params
+        access, is_day = console.data_access(request), "day" in request.query_params
         description = await access.description(await require_function(function_id, describe))
         status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
             access.status(description),
-            (day_chart if is_day else hour_chart)(automation, function_id, description),
-            load_event_chain(automation, function_id),
+            (day_chart if is_day else hour_chart)(console, function_id, description),
+            load_event_chain(console, function_id),
             logs.search(function_id, text, access),
-            load_runs(automation, request, function_id),
+            load_runs(console.run_api, request, function_id),
         )
         location = status.conditions[0].place if status.conditions else None
         return console.page(
@@ -84,13 +82,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             failures_instead=runs_error,
             conditions=status.conditions,
             backlog=status.backlog,
-            lines=await lines_at(automation.code, description, location) if location else (),
+            lines=await lines_at(console.code, description, location) if location else (),
             settings=list(describe_settings(description["configuration"], secret_name_of(function_id))),
         )
 
     async def drift(request: Request) -> Response:
         function_id = function_from_path(request)
-        await require_function(function_id, automation.check_drift)
+        await require_function(function_id, console.check_drift)
         return redirect_to(f"/console/functions/{function_id}?looked")
 
     async def replay_test(request: Request) -> Response:
@@ -101,12 +99,14 @@ def endpoints(console: Console) -> list[Endpoint]:
             request,
             "trial",
             name=str(function_id),
-            replay_test=await get_replay_test(automation, request, description),
+            replay_test=await get_replay_test(
+                console, console.run_api.invocation_history, request, description
+            ),
             ways=[remedy for remedy in blocked.remedies if remedy.event] if blocked else [],
         )
 
     async def build(request: Request) -> Response:
-        record = await get_requested_build(automation.builds, request, preview=True)
+        record = await get_requested_build(console.builds, request, preview=True)
         return console.page(request, "build", build=record)
 
     return [
@@ -127,10 +127,10 @@ class EventChain:
     """The invocation counts of these functions in the last hour, where known."""
 
 
-async def load_event_chain(automation: Automation, function: FunctionId) -> EventChain | None:
+async def load_event_chain(console: Console, function: FunctionId) -> EventChain | None:
     """Return a function's upstream and downstream functions, or None if there are none or on error."""
     try:
-        before, after = automation.custom_events.connections(function)
+        before, after = console.custom_events.connections(function)
     except PlatformError:
         return None
     if not before and not after:
@@ -138,13 +138,13 @@ async def load_event_chain(automation: Automation, function: FunctionId) -> Even
     neighbours = list(
         dict.fromkeys(neighbour for route in (*before, *after) for neighbour in route.functions)
     )[:MAX_COUNTED_NEIGHBOURS]
-    counts = await asyncio.gather(*(_invocation_count(automation, neighbour) for neighbour in neighbours))
+    counts = await asyncio.gather(*(_invocation_count(console, neighbour) for neighbour in neighbours))
     return EventChain(before=before, after=after, calls=dict(zip(neighbours, counts, strict=True)))
 
 
-async def _invocation_count(automation: Automation, function: FunctionId) -> str:
+async def _invocation_count(console: Console, function: FunctionId) -> str:
     try:
-        history = await automation.calls.of(await automation.lookups.resolve(function))
+        history = await console.require_statistics().of(await console.lookups.resolve(function))
     except PlatformError:
         return ""
     return format_count(_sum(history.calls))
@@ -164,14 +164,14 @@ class ChartPanel:
     """Whether the chart is missing because there were no invocations."""
 
 
-async def hour_chart(automation: Automation, function: FunctionId, description: FunctionJson) -> ChartPanel:
+async def hour_chart(console: Console, function: FunctionId, description: FunctionJson) -> ChartPanel:
     """Return a function's chart of the last hour, or the reason why there is none. Never raises."""
     try:
-        history = await automation.calls.of(await automation.lookups.resolve(function))
+        history = await console.require_statistics().of(await console.lookups.resolve(function))
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
-        day, hour_ago = await load_day_statistics(automation), datetime.datetime.now(datetime.UTC) - _HOUR
+        day, hour_ago = await load_day_statistics(console), datetime.datetime.now(datetime.UTC) - _HOUR
         collection_start = day.since if day and day.since and day.since > hour_ago else None
         message = (
             f"No invocations since metrics collection started at {collection_start:%H:%M} UTC."
@@ -191,11 +191,11 @@ async def hour_chart(automation: Automation, function: FunctionId, description: 
     return ChartPanel(chart=chart, figures=figures, errors=errors)
 
 
-async def day_chart(automation: Automation, function: FunctionId, description: FunctionJson) -> ChartPanel:
+async def day_chart(console: Console, function: FunctionId, description: FunctionJson) -> ChartPanel:
     """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
-        name = (await automation.lookups.resolve(function)).name
-        hourly = (await automation.calls.day()).functions.get(name)
+        name = (await console.lookups.resolve(function)).name
+        hourly = (await console.require_statistics().day()).functions.get(name)
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not (hourly and any(hourly.calls)):

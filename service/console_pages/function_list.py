@@ -11,13 +11,11 @@ from starlette.responses import Response
 
 from automation.api_types.functions import FunctionSummaryJson
 from automation.api_types.status import ConditionJson
-from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions.conditions import Level
 from automation.invocations.statistics import DailyCounts, HourlyCounts
-from service.auth.data_access import DataAccess
 from service.console_pages.responses import Console, SharedQuery, page_after, without_empty
 from service.rest import functions
 from service.routes.routing import Endpoint
@@ -115,12 +113,11 @@ class FunctionGroups:
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoint."""
-    automation = console.automation
 
     async def read(query: Query) -> Sequence[FunctionSummaryJson]:
         summaries: list[FunctionSummaryJson] = []
         while len(summaries) < MAX_FUNCTIONS:
-            page = await automation.live_status.page(query)
+            page = await console.live_status.page(query)
             summaries += page.functions
             if not page.after:
                 break
@@ -135,10 +132,10 @@ def endpoints(console: Console) -> list[Endpoint]:
         query = functions.parse_query(request, QueryParams(parameters))
         summaries, day, conditions = await asyncio.gather(
             lists.get(replace(query, text="", after="", limit=MAX_FUNCTIONS)),
-            load_day_statistics(automation),
+            load_day_statistics(console),
             console.conditions(request.state.holder.tenant),
         )
-        summaries = await DataAccess.for_request(automation, request).summaries(summaries)
+        summaries = await console.data_access(request).summaries(summaries)
         groups = FunctionGroups.of(
             summaries, text=query.text, after=after, limit=query.limit if "limit" in parameters else PAGE_SIZE
         )
@@ -159,9 +156,9 @@ def endpoints(console: Console) -> list[Endpoint]:
     return [Endpoint("GET", PATH, list_functions)]
 
 
-async def load_day_statistics(automation: Automation) -> DailyCounts | None:
+async def load_day_statistics(console: Console) -> DailyCounts | None:
     """Return the last 24 hours of invocation counts, or None if they are unavailable."""
     try:
-        return await automation.calls.day()
+        return await console.require_statistics().day()
     except PlatformError:
         return None

@@ -21,8 +21,7 @@ PLAN_PATH: Final = "/console/plans/{plan_id}"
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = console.automation
-    readers, index = automation.readers, automation.deps.plans
+    api, readers, index = console.plan_api, console.readers, console.plan_api.plans
 
     async def list_pending(request: Request) -> Response:
         parameters = without_empty(request.query_params)
@@ -39,8 +38,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
 
     async def show(request: Request) -> Response:
-        plan_id = await plans.resolve_plan_id(automation, request)
-        change = await plans.find_secret_change(automation, plan_id)
+        plan_id = await plans.resolve_plan_id(api, request)
+        change = await plans.find_secret_change(api, plan_id)
         matches = (await readers.call(index.page, Query(plan_id=plan_id, limit=1))).plans
         if not matches:
             raise NotFound(
@@ -70,14 +69,14 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def preview_changes(request: Request, plan_id: str) -> tuple[Mapping[str, object] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
-            _, reply = await plans.resend_event(console, request.state.context, plan_id, {"dryrun": True})
+            _, reply = await plans.resend_event(api, request.state.context, plan_id, {"dryrun": True})
         except PlatformError as error:
             return None, error.message
         return reply.fields, ""
 
     async def approve(request: Request) -> Response:
         try:
-            event, _ = await plans.approve_plan(console, request)
+            event, _ = await plans.approve_plan(api, request)
         except PlanOutdated as error:
             if not error.details:
                 raise
@@ -86,7 +85,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def reject(request: Request) -> Response:
         reason = (await console.form(request)).get("reason", "")
-        await plans.reject_plan(automation, request, reason[: plans.MAX_REASON_CHARACTERS])
+        await plans.reject_plan(api, request, reason[: plans.MAX_REASON_CHARACTERS])
         return redirect_to(LIST_PATH)
 
     return [

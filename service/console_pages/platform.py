@@ -25,9 +25,9 @@ def endpoints(console: Console) -> list[Endpoint]:
             draining=console.health.draining,
             since=console.health.since.isoformat(),
             version=VERSION,
-            stats=console.automation.event_queues.stats,
+            stats=console.event_queues.stats,
             outcomes=console.metrics.outcomes(),
-            day=await load_day_statistics(console.automation),
+            day=await load_day_statistics(console),
             line=build_queue,
             line_problem=problem,
         )
@@ -38,6 +38,6 @@ def endpoints(console: Console) -> list[Endpoint]:
 async def _load_build_queue(console: Console) -> tuple[BuildQueue | None, str]:
     """Return the build queue, or an error message so that the rest of the page still renders."""
     try:
-        return await console.automation.readers.call(console.automation.deps.build_queue.read), ""
+        return await console.readers.call(console.build_queue.read), ""
     except PlatformError as error:
         return None, error.message

@@ -11,12 +11,25 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
+from automation.builds.queries import BuildQueries
+from automation.builds.queue import BuildQueueReader
+from automation.builds.uploads import CodeArchive
 from automation.errors import PlatformError
+from automation.function_lookups import FunctionLookups
 from automation.functions.conditions import Condition
+from automation.invocations.custom_events import CustomEventRouter
+from automation.invocations.statistics import InvocationStatistics
+from automation.invocations.subscribers import Subscribers
+from automation.status.live_status import LiveStatus
+from automation.updates.event_queues import EventQueues
 from service.console.rendering import render
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotIdentified, Unauthorized, error_headers
 from service.http.responses import HTMLResponse
+from service.rest.functions import Describe
+from service.rest.plans import PlanDependencies
+from service.rest.runs import RunDependencies
+from service.rest.traces import FindTrace
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
 _TITLES: Final = {403: "Access denied", 404: "Not found", 429: "Too many requests"}
@@ -93,8 +106,22 @@ def page_after(path: str, parameters: Mapping[str, str], after: str, name: str =
 
 @dataclass(frozen=True, kw_only=True)
 class Console(ServiceDependencies):
-    """The control plane's dependencies, with helpers for pages."""
+    """The components that pages use, with helpers for rendering and forms."""
 
+    run_api: RunDependencies
+    plan_api: PlanDependencies
+    live_status: LiveStatus
+    lookups: FunctionLookups
+    code: CodeArchive
+    builds: BuildQueries
+    build_queue: BuildQueueReader
+    event_queues: EventQueues
+    subscribers: Subscribers
+    custom_events: CustomEventRouter
+    check_drift: Describe
+    find_trace: FindTrace
+    require_statistics: Callable[[], InvocationStatistics]
+    """Raises DependencyUnavailable if there are no invocation metrics."""
     conditions: Callable[[str], Awaitable[Sequence[Condition]]]
     """Returns the environment's conditions that a tenant may see. An empty string means all of them."""
 

@@ -13,7 +13,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson
-from automation.app import Automation
 from automation.dead_letters import display
 from automation.durable.run_steps import awaited_callback
 from automation.errors import PlatformError
@@ -34,7 +33,6 @@ from automation.runs.record import (
 )
 from automation.runs.run_texts import with_subject
 from automation.runs.store import MAX_LIMIT, Query
-from service.auth.data_access import DataAccess
 from service.clients.dead_letter_client import find_dead_letter
 from service.console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
@@ -45,6 +43,7 @@ from service.http.errors import StateConflict
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
 from service.rest.runs import (
+    RunDependencies,
     cancel_run,
     complete_callback,
     get_requested_run,
@@ -77,7 +76,7 @@ RETRY_CONCURRENCY: Final = 4
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation, describe = console.automation, console.automation.live_status.describe
+    api, describe = console.run_api, console.live_status.describe
 
     async def list_runs(request: Request) -> Response:
         function, parameters = (
@@ -87,8 +86,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         filters = {name: parameters[name] for name in ("all", "slowest", "text") if parameters.get(name)}
         after = {"continue": parameters["continue"]} if parameters.get("continue") else {}
         query = QueryParams({**(vars(function) if function else {}), **filters, **after, "limit": PAGE_SIZE})
-        access = DataAccess.for_request(automation, request)
-        page = await query_runs(automation, request, query)
+        access = api.data_access(request)
+        page = await query_runs(api, request, query)
         address = request.url.path
         return console.page(
             request,
@@ -104,12 +103,12 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
 
     async def show(request: Request) -> Response:
-        return await page(request, await get_requested_run(automation, request))
+        return await page(request, await get_requested_run(api, request))
 
     async def page(
         request: Request, record: Run, error: PlatformError | None = None, error_title: str = ""
     ) -> Response:
-        run = await run_details(automation, record)
+        run = await run_details(api, record)
         description = await describe(record.function)
         revisions = description["revisions"] if description else []
         numbers = [revision["revision"] for revision in revisions]
@@ -134,7 +133,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         if run["history"][-1]["what"] == FAILURE_RESPONSE:
             # The control plane knows of the failure before the function's log shows it.
             run["state"] = FAILED
-        runs, _ = await load_runs(automation, request, record.function)
+        runs, _ = await load_runs(api, request, record.function)
         (group,) = group_failures([run], states=(run["state"],))
         is_recent = (
             record.state in (WAITING, RUNNING)
@@ -155,53 +154,51 @@ def endpoints(console: Console) -> list[Endpoint]:
             "same": next(
                 (candidate for candidate in group_failures(runs) if candidate.kind == group.kind), group
             ),
-            "lines": await failed_lines(automation.code, run),
-            "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(automation, record),
+            "lines": await failed_lines(console.code, run),
+            "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(api, record),
         }
 
     async def _durable_values(request: Request, record: Run, run: RunDetailsJson) -> dict[str, Any]:
-        runs, _ = await load_runs(automation, request, record.function)
+        runs, _ = await load_runs(api, request, record.function)
         callback = awaited_callback(run["waits_for"])
         failed = [step for step in run["steps"] if step["state"] == FAILED and step["parent"] is None]
         failed_step = failed[-1] if failed and run["state"] == FAILED else None
         relevant_step = callback or failed_step
-        lines = await step_lines(automation.code, run, relevant_step["name"] or "") if relevant_step else ()
+        lines = await step_lines(console.code, run, relevant_step["name"] or "") if relevant_step else ()
         return {
             "run": run,
             "message": message_of(run),
             "steps": tree(run["steps"]),
             "times": Timeline(run, datetime.datetime.now(datetime.UTC)),
             "failed": failed_step,
-            "lines": lines or await failed_lines(automation.code, run),
+            "lines": lines or await failed_lines(console.code, run),
             "others": [other for other in runs if other["kind"] == DURABLE and other["id"] != record.id][
                 :MAX_RECENT_RUNS
             ],
         }
 
     async def retry(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
+        run = await get_requested_run(api, request)
         try:
-            result = await retry_run(console, request, run)
+            result = await retry_run(api, request, run)
         except PlatformError as error:
             return await page(request, run, error, "Could not retry the run")
         return redirect_to(f"/console/runs/{result['run_id']}")
 
     async def cancel(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
+        run = await get_requested_run(api, request)
         try:
-            await cancel_run(automation, run, request.state.holder.name)
+            await cancel_run(api, run, request.state.holder.name)
         except PlatformError as error:
             return await page(request, run, error, "Could not cancel the run")
         return redirect_to(f"/console/runs/{run.id}")
 
     async def send_callback(request: Request) -> Response:
-        run, fields = await get_requested_run(automation, request), await console.form(request)
+        run, fields = await get_requested_run(api, request), await console.form(request)
         step, text = fields.get("step", ""), fields.get("result", "").strip()
         error = text if "is_error" in fields else None
         try:
-            await complete_callback(
-                automation, run, step, _parse_input(text), error, request.state.holder.name
-            )
+            await complete_callback(api, run, step, _parse_input(text), error, request.state.holder.name)
         except PlatformError as problem:
             return await page(request, run, problem, "Could not send the response")
         return redirect_to(f"/console/runs/{run.id}")
@@ -212,7 +209,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             await require_function(function, describe),
             int(time.time() * 1000),
         )
-        invocations = await find_failed_invocations(automation, request, function, counted_at, like)
+        invocations = await find_failed_invocations(api, request, function, counted_at, like)
         return console.page(
             request,
             "failed_calls_confirmation",
@@ -230,9 +227,9 @@ def endpoints(console: Console) -> list[Endpoint]:
         counted_at = fields.get("looked", "")
         before = int(counted_at) if counted_at.isdecimal() else 0
         report = await retry_runs(
-            console,
+            api,
             request,
-            await find_failed_invocations(automation, request, function, before, fields.get("like", "")),
+            await find_failed_invocations(api, request, function, before, fields.get("like", "")),
         )
         return console.page(request, "failed_calls_report", name=str(function), report=report)
 
@@ -260,22 +257,22 @@ def _to_invocation_log_line(line: LogLineJson) -> LogLine:
     return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in NON_ERROR_LEVELS)
 
 
-async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
+async def _job_lines(api: RunDependencies, run: Run) -> list[LogLine]:
     """Return the last lines of a Job's log, or an empty list for other runs."""
-    lines = await latest_lines(automation, run) if run.kind == JOB else []
+    lines = await latest_lines(api, run) if run.kind == JOB else []
     return [to_log_line(run.function, line) for line in lines[-_JOB_LINES:]]
 
 
 async def load_runs(
-    automation: Automation, request: Request, function: FunctionId
+    api: RunDependencies, request: Request, function: FunctionId
 ) -> tuple[list[RunJson], str]:
     """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
-        page = await automation.runs.list(query)
+        page = await api.runs.list(query)
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
-    return await DataAccess.for_request(automation, request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
+    return await api.data_access(request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
 
 
 @dataclass
@@ -292,7 +289,7 @@ class RetryReport:
 
 
 async def find_failed_invocations(
-    automation: Automation, request: Request, function: FunctionId, before: int, like: str = ""
+    api: RunDependencies, request: Request, function: FunctionId, before: int, like: str = ""
 ) -> Sequence[Run]:
     """Return a function's latest failed invocations up to a time in milliseconds, oldest first.
 
@@ -302,7 +299,7 @@ async def find_failed_invocations(
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
     runs = list[Run]()
     for _ in range(MAX_SEARCHED // MAX_LIMIT):
-        page = await automation.runs.list(query)
+        page = await api.runs.list(query)
         runs += [
             run
             for run in page.runs
@@ -311,7 +308,7 @@ async def find_failed_invocations(
         if len(runs) >= MAX_RETRIED or not page.after:
             break
         query = replace(query, after=page.after)
-    runs = await DataAccess.for_request(automation, request).runs(runs)
+    runs = await api.data_access(request).runs(runs)
     if like:
         groups = group_failures(run.as_json() for run in runs)
         matching_ids = {member["id"] for group in groups for member in group.runs if group.has(like)}
@@ -319,7 +316,7 @@ async def find_failed_invocations(
     return runs[:MAX_RETRIED][::-1]
 
 
-async def retry_runs(console: Console, request: Request, runs: Sequence[Run]) -> RetryReport:
+async def retry_runs(api: RunDependencies, request: Request, runs: Sequence[Run]) -> RetryReport:
     """Retry runs, a few at a time."""
     report, deadline = RetryReport(), time.monotonic() + RETRY_SECONDS
     # Events that are not stored with their run are looked up in the dead-letter queue, which allows one
@@ -333,7 +330,7 @@ async def retry_runs(console: Console, request: Request, runs: Sequence[Run]) ->
                 return
             context = replace(request.state.context, log={})
             try:
-                result = await retry_run(console, request, run, context)
+                result = await retry_run(api, request, run, context)
             except PlatformError as error:
                 report.failures.append((run.as_json(), error.message))
                 if not isinstance(error, StateConflict):

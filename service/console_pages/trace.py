@@ -10,7 +10,6 @@ from starlette.responses import Response
 
 from automation.logs.lines import SECOND
 from components.stages import split_tenant
-from service.auth.data_access import DataAccess
 from service.console.trace_bars import build_chart
 from service.console_pages.function_log import to_log_line
 from service.console_pages.responses import Console
@@ -26,17 +25,16 @@ _AFTER: Final = datetime.timedelta(hours=1)
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = console.automation
 
     async def show(request: Request) -> Response:
-        run, now = await get_requested_run(automation, request), datetime.datetime.now(datetime.UTC)
+        run, now = await get_requested_run(console.run_api, request), datetime.datetime.now(datetime.UTC)
         if not run.entry.correlation_id:
             raise NotFound("this run has no correlation ID")
         times = (run.began_at - _BEFORE, run.ended_at + _AFTER)
         since, until = (int(time.timestamp()) * SECOND for time in times)
-        access = DataAccess.for_request(automation, request)
+        access = console.data_access(request)
         trace, correlated = await asyncio.gather(
-            describe_trace(automation, request, run),
+            describe_trace(console, console.find_trace, request, run),
             access.correlated_lines(run.entry.correlation_id, since, until),
         )
         return console.page(

@@ -8,7 +8,7 @@ import asyncio
 import logging
 import time
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from starlette.requests import Request
@@ -17,6 +17,8 @@ from starlette.responses import Response
 from automation.errors import DependencyUnavailable, PlatformError, Saturated
 from automation.events.field_readers import format_value
 from automation.events.model import BuildComplete, BuildFailed, FunctionId
+from automation.functions.state import FunctionState
+from automation.ports import BuildObserver
 from components.event_paths import BUILD_RESULTS_PATH
 from components.manifests import kaniko
 from monitor import credential
@@ -41,8 +43,15 @@ logger = logging.getLogger(__name__)
 class BuildResultEndpoint:
     """Authenticates build results, and processes them."""
 
-    def __init__(self, service: ServiceDependencies) -> None:
+    def __init__(
+        self,
+        service: ServiceDependencies,
+        builds: BuildObserver,
+        find_state: Callable[[FunctionId], FunctionState],
+    ) -> None:
         self._service = service
+        self._builds = builds
+        self._find_state = find_state
         self._attempts = OrderedDict[str, Bucket]()
 
     def endpoints(self) -> list[Endpoint]:
@@ -71,8 +80,7 @@ class BuildResultEndpoint:
             raise Saturated("too many build results from this address were rejected; retry later")
         name = request.headers.get(credential.POD_HEADER, "")
         token = request.headers.get("authorization", "").removeprefix("Bearer ")
-        automation = self._service.automation
-        pod = await automation.readers.call(automation.deps.builds.find_pod, name) if token else None
+        pod = await self._service.readers.call(self._builds.find_pod, name) if token else None
         if pod is None or not credential.is_credential_of(token, pod, kaniko.FETCHER):
             raise AccessDenied(
                 f"the request does not have the credential of the build pod {format_value(name)}; only a "
@@ -91,15 +99,14 @@ class BuildResultEndpoint:
         context.is_verified_result = True
         await self._service.cloud_events.handle(result.headers.items(), result.body, context)
         try:
-            await self._service.automation.readers.call(self._publish, event, result)
+            await self._service.readers.call(self._publish, event, result)
         except PlatformError as error:
             logger.warning("failed to publish a recorded build result", extra=fields(error=error.message))
 
     def _publish(self, event: BuildComplete | BuildFailed, result: Message) -> None:
         """Send the Broker a result if it is recorded. The control plane would reject the copy of another."""
-        deps = self._service.automation.deps
-        if deps.state(event.function).has_handled(event.meta):
-            deps.builds.report(result)
+        if self._find_state(event.function).has_handled(event.meta):
+            self._builds.report(result)
 
 
 def _select_event_headers(headers: Mapping[str, str]) -> dict[str, str]:

@@ -18,6 +18,8 @@ from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.function_lookups import FunctionLookups
+from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.manifests.function import TIMEOUT_MARGIN
 from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
@@ -39,11 +41,18 @@ class DeliveryEndpoint:
     """Forwards events to functions. Use it from one event loop only."""
 
     def __init__(
-        self, service: ServiceDependencies, authenticator: EventAuthenticator, rejected: RejectedEvents
+        self,
+        service: ServiceDependencies,
+        authenticator: EventAuthenticator,
+        rejected: RejectedEvents,
+        lookups: FunctionLookups,
+        settings: AutomationSettings,
     ) -> None:
         self._service = service
         self._authenticator = authenticator
         self._rejected = rejected
+        self._lookups = lookups
+        self._settings = settings
         self._http = HttpClient()
         self._budgets = WeakValueDictionary[str, ByteBudget]()
 
@@ -58,8 +67,8 @@ class DeliveryEndpoint:
     async def _deliver(self, request: Request) -> Response:
         function = function_from_path(request)
         act_as(requester(function.owner))
-        function = await self._service.automation.lookups.resolve(function)
-        url = self._service.automation.deps.settings.url_of(function.name)
+        function = await self._lookups.resolve(function)
+        url = self._settings.url_of(function.name)
         headers = {
             name: value
             for name, value in request.headers.items()

@@ -14,15 +14,14 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.app import Automation
 from automation.durable.operations import SUCCEEDED, Json, RequestRejected
 from automation.durable.run_cache import not_found_error
 from automation.durable.run_state import RUNNING, Execution
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.runs.redaction import WITHHELD
-from service.auth.data_access import DataAccess
 from service.auth.tokens import RIGHTS, Tokens
+from service.dependencies import ServiceDependencies
 from service.http.errors import error_body, error_headers
 from service.http.request_body import ReadBody
 from service.http.responses import JSONResponse
@@ -41,9 +40,9 @@ _SIGV4_CREDENTIAL: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]
 Operation = Callable[[Request, bytes], Awaitable[Response]]
 
 
-async def is_data_restricted(automation: Automation, request: Request) -> bool:
+async def is_data_restricted(service: ServiceDependencies, runs: DurableRuns, request: Request) -> bool:
     """Return whether a request's sender may not see the data of the requested run."""
-    access, runs = DataAccess.for_request(automation, request), automation.durable_runs
+    access = service.data_access(request)
     return not access.sees_data and await access.is_restricted(await runs.function_of(_run_id(request)))
 
 

@@ -28,9 +28,11 @@ from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.types import TYPE_PREFIX
+from automation.function_lookups import FunctionLookups
 from automation.invocations import routing_decisions
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.durable_starts import to_invocation
+from automation.invocations.invoker import Invoker
 from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.invocations.start_events import TraceContext
 from components.event_paths import CUSTOM_EVENTS_PATH, EVENT_PATHS, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
@@ -100,11 +102,21 @@ class EventEndpoints:
     """Receives authenticated events. Responses to the Broker are empty, so they are not events."""
 
     def __init__(
-        self, service: ServiceDependencies, authenticator: EventAuthenticator, rejected: RejectedEvents
+        self,
+        service: ServiceDependencies,
+        authenticator: EventAuthenticator,
+        rejected: RejectedEvents,
+        *,
+        lookups: FunctionLookups,
+        custom_events: CustomEventRouter,
+        invoker: Invoker,
     ) -> None:
         self._service = service
         self._authenticator = authenticator
         self._rejected = rejected
+        self._lookups = lookups
+        self._custom_events = custom_events
+        self._invoker = invoker
         self._withheld: set[tuple[str, str]] = set()
         """The sources and types of withheld events that have already been logged."""
 
@@ -174,7 +186,7 @@ class EventEndpoints:
 
         The consumer asks for the routing decision instead, and publishes those events itself.
         """
-        custom_events, context = self._service.automation.custom_events, request.state.context
+        custom_events, context = self._custom_events, request.state.context
         body, message = await self._read_message(request)
         attributes = message.attributes
         if not custom_events.may_have_subscribers(
@@ -205,8 +217,7 @@ class EventEndpoints:
 
     async def _describe_delivery(self, request: Request) -> Response:
         """Return a function's delivery settings to the consumer."""
-        lookups = self._service.automation.lookups
-        return JSONResponse(await lookups.delivery_settings(function_from_path(request)))
+        return JSONResponse(await self._lookups.delivery_settings(function_from_path(request)))
 
     async def _receive_start_event(self, request: Request) -> Response:
         """Return 202 once a durable run has started for an event that names its function."""
@@ -219,7 +230,7 @@ class EventEndpoints:
             )
             invocation = await large_payloads.run(len(body), to_invocation, message, meta)
             context.log.update(starts=str(invocation.function))
-            await self._service.automation.invoker.start_durable_run(invocation)
+            await self._invoker.start_durable_run(invocation)
         return Response(status_code=202)
 
     async def _read_message(self, request: Request) -> tuple[bytes, HttpEvent]:
@@ -250,7 +261,7 @@ class EventEndpoints:
         """
         tenant, function = (request.path_params[name] for name in ("third_party_id", "parser_id"))
         address = client_address(request)
-        if not await self._service.automation.lookups.may_invoke(address, tenant):
+        if not await self._lookups.may_invoke(address, tenant):
             raise AccessDenied(
                 f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"

@@ -10,6 +10,8 @@ from starlette.responses import Response
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import act_as
 from automation.events.size_limits import MAX_EVENT_BYTES
+from automation.function_lookups import FunctionLookups
+from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_events import check_event, parsing_cost
 from automation.runs.pods import Peer
 from components.event_paths import PUBLISH_PATH
@@ -23,8 +25,17 @@ from service.routes.routing import Endpoint
 class PublishEndpoint:
     """Identifies the sending function, checks its event, and sends the event to the Broker."""
 
-    def __init__(self, service: ServiceDependencies) -> None:
+    def __init__(
+        self,
+        service: ServiceDependencies,
+        lookups: FunctionLookups,
+        custom_events: CustomEventRouter,
+        namespace: str,
+    ) -> None:
         self._service = service
+        self._lookups = lookups
+        self._custom_events = custom_events
+        self._namespace = namespace
 
     def endpoints(self) -> list[Endpoint]:
         """Return the endpoints. Code that was written for the Broker's URL may append a slash."""
@@ -32,10 +43,9 @@ class PublishEndpoint:
 
     async def _publish(self, request: Request) -> Response:
         """Return 202 once the Broker has accepted the event. Like the Broker, it logs only failures."""
-        automation, function = self._service.automation, function_from_path(request)
-        namespace = automation.deps.settings.namespace
-        peer = Peer(client_address(request), mesh_service_account(request, namespace), "")
-        if not await automation.lookups.is_pod_of(peer, function):
+        function = function_from_path(request)
+        peer = Peer(client_address(request), mesh_service_account(request, self._namespace), "")
+        if not await self._lookups.is_pod_of(peer, function):
             raise AccessDenied(
                 f"{peer.address} is not a pod of {function}; only a running function can publish here, under "
                 "its own name; other clients send events to the event API"
@@ -46,6 +56,6 @@ class PublishEndpoint:
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
         self._service.event_quota.charge(function.third_party_id)
-        await automation.custom_events.publish_checked(event)
+        await self._custom_events.publish_checked(event)
         request.scope["minor"] = True
         return Response(status_code=202, headers=self._service.health.connection_headers)

@@ -17,8 +17,12 @@ from automation.concurrency.requesters import act_as
 from automation.errors import Saturated
 from automation.events.field_readers import format_value
 from automation.events.model import FunctionId
+from automation.metering.meter import UsageMeter
+from automation.periodic.periodic_tasks import PeriodicTasks
 from automation.runs import batches
 from automation.runs.pods import Peer, Pod
+from automation.runs.receiver import RecordReceiver
+from automation.settings import AutomationSettings
 from components.manifests import invocation_records
 from service.dependencies import ServiceDependencies
 from service.http.client_address import client_address, mesh_service_account
@@ -64,8 +68,20 @@ class _Sender:
 class RecordEndpoint:
     """Identifies the sending pod, enforces the limits, and counts invocations."""
 
-    def __init__(self, service: ServiceDependencies) -> None:
+    def __init__(
+        self,
+        service: ServiceDependencies,
+        *,
+        records: RecordReceiver,
+        meter: UsageMeter | None,
+        periodic_tasks: PeriodicTasks,
+        settings: AutomationSettings,
+    ) -> None:
         self._service = service
+        self._records = records
+        self._meter = meter
+        self._periodic_tasks = periodic_tasks
+        self._settings = settings
         self._senders = OrderedDict[Peer, _Sender]()
         self._tenants = OrderedDict[str, Bucket]()
         self._unknown_peers = OrderedDict[tuple[str, str], Bucket]()
@@ -108,19 +124,19 @@ class RecordEndpoint:
         )
 
     async def _accept(self, sender: _Sender, batch: batches.Batch) -> None:
-        automation, metrics = self._service.automation, self._service.metrics
-        automation.periodic_tasks.start()
+        metrics = self._service.metrics
+        self._periodic_tasks.start()
         sender.last_batch = batch.id  # a runtime resends a batch if the response takes too long
         try:
-            dropped = await automation.records.receive(sender.pod, sender.function, batch)
+            dropped = await self._records.receive(sender.pod, sender.function, batch)
         except BaseException:
             sender.last_batch = None
             raise
         metrics.count_invocations(batch.invocations)
-        if automation.meter:
-            automation.meter.count_invocations(sender.function, batch.invocations)
+        if self._meter:
+            self._meter.count_invocations(sender.function, batch.invocations)
         metrics.count_dropped_records(runtime=batch.dropped, control_plane=dropped)
-        if batch.start_events and not automation.deps.settings.delivery.parser_start_reply:
+        if batch.start_events and not self._settings.delivery.parser_start_reply:
             metrics.count_start_events(batch.start_events)
 
     async def _identify(self, request: Request) -> _Sender:
@@ -132,7 +148,7 @@ class RecordEndpoint:
         attempts = touch(self._unknown_peers, peer[:2], Bucket())
         if attempts.wait(_UNKNOWN_PEER_RATE, now):
             raise Saturated(f"too many requests from {peer.address} named an unknown pod; retry later")
-        pod = await self._service.automation.records.identify(peer) if peer.claimed_pod else None
+        pod = await self._records.identify(peer) if peer.claimed_pod else None
         if pod is None:
             attempts.level += 1
             raise AccessDenied(
@@ -146,7 +162,7 @@ class RecordEndpoint:
         return sender
 
     def _peer_of(self, request: Request) -> Peer:
-        service_account = mesh_service_account(request, self._service.automation.deps.settings.namespace)
+        service_account = mesh_service_account(request, self._settings.namespace)
         return Peer(client_address(request), service_account, request.headers.get(POD_HEADER, ""))
 
 

@@ -5,11 +5,10 @@ import datetime
 import logging
 import math
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation.app import Automation
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import acting_as, requester
 from automation.errors import InvalidEvent, PlatformError
@@ -36,7 +35,6 @@ from automation.ports import NULL_TRACER, Span, Tracer
 from components import stages
 from service.config.settings import AppSettings
 from service.events.event_quota import EventQuota
-from service.events.tenant_events import restrict_event
 from service.http.cloudevents import (
     IncomingEvent,
     encode_reply,
@@ -104,14 +102,20 @@ class CloudEventHandler:
 
     def __init__(
         self,
-        automation: Automation,
+        handle_event: Callable[[Event], Coroutine[None, None, Reply]],
         metrics: Metrics,
         settings: AppSettings,
         tracer: Tracer,
         quota: EventQuota,
+        *,
+        restrict_event: Callable[[Event, str], Event],
+        store_event: Callable[[str, bytes], Awaitable[object]],
     ) -> None:
+        """`restrict_event` limits an event to a tenant. `store_event` stores the event of a pending plan."""
         self._quota = quota
-        self._automation = automation
+        self._handle_event = handle_event
+        self._restrict_event = restrict_event
+        self._store_event = store_event
         self._metrics = metrics
         self._settings = settings
         self._tracer = tracer
@@ -201,9 +205,7 @@ class CloudEventHandler:
             event = replace(event, meta=meta)
         event = authorize_event(event, context.sender, again=is_replay)
         if context.tenant:
-            event = restrict_event(
-                event, context.tenant, self._automation.deps.settings, self._automation.subscribers
-            )
+            event = self._restrict_event(event, context.tenant)
         context.describe(event)
         if context.tenant and not meta.batch:
             tenant_id = _charged_tenant(context.tenant, [event])
@@ -227,7 +229,7 @@ class CloudEventHandler:
     async def _dispatch(self, event: Event) -> Reply:
         """Pass an event to automation, and wait until the request's timeout. Raises PlatformError."""
         with acting_as(requester(_tenant_of(event))):
-            task = asyncio.create_task(self._automation.handle(event))
+            task = asyncio.create_task(self._handle_event(event))
         seconds = self._settings.request_timeout_seconds
         self._running.add(task)
         task.add_done_callback(self._running.discard)
@@ -251,7 +253,7 @@ class CloudEventHandler:
         """Store a pending plan's event. Never raises, because another event can still approve it."""
         plan_id = str(reply.fields["plan_id"])
         try:
-            await self._automation.readers.call(self._automation.deps.plans.store_event, plan_id, message)
+            await self._store_event(plan_id, message)
         except PlatformError as error:
             logger.warning(
                 "failed to store the event of a plan", extra=fields(plan_id=plan_id, error=error.message)

@@ -14,14 +14,21 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.status import EnvironmentStatusJson
+from automation.background.health_monitor import HealthMonitor
+from automation.background.renewals import Renewals
+from automation.background.task_failures import SharedTaskFailures
 from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.outbox.cloudevents import probe_event
-from automation.outbox.sinks import EventRejected
-from automation.status.backlogs import DeliveryReport
+from automation.outbox.sinks import EventRejected, EventSink
+from automation.ports import ImageRegistry
+from automation.status.backlogs import Backlogs, DeliveryReport
+from automation.status.live_status import LiveStatus
+from automation.updates.event_queues import EventQueues
 from components import stages
+from kn_common.system import System
 from service import VERSION
 from service.dependencies import ServiceDependencies
 from service.http.responses import JSONResponse
@@ -42,8 +49,28 @@ _T = TypeVar("_T")
 class EnvironmentStatus:
     """Checks the components that all functions depend on. Not thread-safe."""
 
-    def __init__(self, service: ServiceDependencies) -> None:
-        self._automation = service.automation
+    def __init__(
+        self,
+        service: ServiceDependencies,
+        *,
+        live_status: LiveStatus,
+        backlogs: Backlogs,
+        health_monitor: HealthMonitor,
+        renewals: Renewals,
+        task_failures: SharedTaskFailures,
+        broker: EventSink,
+        images: ImageRegistry,
+        system: System,
+    ) -> None:
+        self._live_status = live_status
+        self._backlogs = backlogs
+        self._health_monitor = health_monitor
+        self._renewals = renewals
+        self._task_failures = task_failures
+        self._broker = broker
+        self._images = images
+        self._system = system
+        self._readers = service.readers
         self._health = service.health
         self._dead_letters = service.letters
         self._started_at = time.monotonic()
@@ -69,12 +96,15 @@ class EnvironmentStatus:
 
     async def probe_broker(self) -> str:
         """Send the Broker an event without subscribers. Return the error, or an empty string."""
-        deps = self._automation.deps
-        return await self._probe(lambda: deps.broker.send(probe_event(deps.system)))
+        return await self._probe(lambda: self._broker.send(probe_event(self._system)))
+
+    async def find_unready_triggers(self) -> list[str]:
+        """Return why each of the platform's Triggers is not ready, or an empty list after a timeout."""
+        return await _with_timeout(self._live_status.find_unready_triggers(), [])
 
     async def _probe(self, request: Callable[[], object]) -> str:
         try:
-            await self._automation.readers.call(request)
+            await self._readers.call(request)
         except (BacklogFull, DependencyUnavailable, EventRejected) as error:
             return str(error)
         return ""
@@ -84,9 +114,9 @@ class EnvironmentStatus:
             states, broker, triggers, (backlog, delivery), rabbitmq, depths = await asyncio.gather(
                 self._check_stores(),
                 _with_timeout(self.probe_broker(), _TIMEOUT_MESSAGE),
-                _with_timeout(self._automation.live_status.find_unready_triggers(), []),
+                self.find_unready_triggers(),
                 asyncio.gather(
-                    _with_timeout(self._automation.live_status.backlog(), {}),
+                    _with_timeout(self._live_status.backlog(), {}),
                     _with_timeout(self._read_delivery_report(), DeliveryReport()),
                 ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
@@ -101,9 +131,9 @@ class EnvironmentStatus:
                 stalled_seconds=delivery.stalled_seconds,
                 alarm=delivery.alarm,
                 backlog=backlog,
-                unknown=sorted(map(str, self._automation.health_monitor.unknown)),
-                lagging=self._automation.deps.renewals.lagging,
-                failing_tasks=list(map(vars, self._automation.task_failures.current())),
+                unknown=sorted(map(str, self._health_monitor.unknown)),
+                lagging=self._renewals.lagging,
+                failing_tasks=list(map(vars, self._task_failures.current())),
                 dead_letters=dead_letters,
                 poison=poison,
             )
@@ -116,13 +146,13 @@ class EnvironmentStatus:
         """Return the states of the storage and the registry. Only builds and new pods need the registry."""
         states, registry = await asyncio.gather(
             _with_timeout(self._health.recent_states(), {}),
-            _with_timeout(self._probe(self._automation.deps.images.check), _TIMEOUT_MESSAGE),
+            _with_timeout(self._probe(self._images.check), _TIMEOUT_MESSAGE),
         )
         return {**states, "registry": registry or "ok"}
 
     async def _read_delivery_report(self) -> DeliveryReport:
         with contextlib.suppress(PlatformError):  # The probe reports a Broker that does not respond.
-            return await self._automation.backlogs.report() or DeliveryReport()
+            return await self._backlogs.report() or DeliveryReport()
         return DeliveryReport()
 
     async def _check_rabbitmq(self) -> dict[str, str]:
@@ -171,7 +201,9 @@ def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObse
     )
 
 
-def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies, environment: EnvironmentStatus, event_queues: EventQueues
+) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
@@ -182,7 +214,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
 
     async def broker(request: Request) -> Response:
         problem = await environment.probe_broker()
-        triggers = await _with_timeout(service.automation.live_status.find_unready_triggers(), [])
+        triggers = await environment.find_unready_triggers()
         return JSONResponse(
             {"takes_events": not problem, "why": problem or None, "unready_triggers": triggers}
         )
@@ -202,7 +234,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
         )
 
     async def stats(request: Request) -> Response:
-        queue_stats = service.automation.event_queues.stats
+        queue_stats = event_queues.stats
         return JSONResponse(
             {
                 "worker_count": queue_stats.workers,

@@ -15,17 +15,18 @@ from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.rollouts import ReplayTestJson
-from automation.app import Automation
-from automation.background.restoration import Restoration
+from automation.background.health_monitor import HealthMonitor
+from automation.background.restoration import Restoration, Restorer
 from automation.concurrency.requesters import requester
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import OBJECT_NAME, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
-from automation.outbox.audit_log import AuditEntry
+from automation.outbox.audit_log import AuditEntry, AuditLog
+from automation.runs.invocation_history import InvocationHistory
+from automation.status.backlogs import Backlogs
 from automation.status.live_status import LiveStatus
-from service.auth.data_access import DataAccess
 from service.auth.tenant_scope import select_tenant
 from service.auth.token_creators import UNNAMED
 from service.dependencies import ServiceDependencies
@@ -63,9 +64,19 @@ RESTORE_PATH: Final = f"{FUNCTION_PATH}/restore"
 _RESTORE_PARAMETERS: Final = {"renew": parameters.BOOLEAN}
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies,
+    *,
+    live_status: LiveStatus,
+    check_drift: Describe,
+    backlogs: Backlogs,
+    audit_log: AuditLog,
+    history: InvocationHistory,
+    health_monitor: HealthMonitor,
+    restorer: Restorer,
+    restore_function: Callable[..., Awaitable[Restoration]],
+) -> list[Endpoint]:
     """Return the endpoints."""
-    automation, live_status = service.automation, service.automation.live_status
     long_poll = LongPoll(live_status.describe, lambda: service.health.draining, service.throttle)
 
     async def list_functions(request: Request) -> Response:
@@ -75,7 +86,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             if request.state.holder.tenant
             else live_status.page(query)
         )
-        summaries = await DataAccess.for_request(automation, request).summaries(page.functions)
+        summaries = await service.data_access(request).summaries(page.functions)
         return parameters.page_response("functions", summaries, page.after)
 
     async def get_function(request: Request) -> Response:
@@ -93,9 +104,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return await with_status(request, description)
 
     async def drift(request: Request) -> Response:
-        return await with_status(
-            request, await require_function(function_from_path(request), automation.check_drift)
-        )
+        return await with_status(request, await require_function(function_from_path(request), check_drift))
 
     async def purge_backlog(request: Request) -> Response:
         description = await require_function(function_from_path(request), live_status.describe)
@@ -106,29 +115,29 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             tenant=function.third_party_id,
             user=request.state.holder.name or UNNAMED,
         )
-        async with automation.audit_log.record(entry):
-            queued, overflow, complete = await automation.backlogs.purge(function)
+        async with audit_log.record(entry):
+            queued, overflow, complete = await backlogs.purge(function)
         return JSONResponse({"purged": queued + overflow, "overflow": overflow, "complete": complete})
 
     async def replay_test(request: Request) -> Response:
         description = await require_function(function_from_path(request), live_status.describe)
-        return JSONResponse(await get_replay_test(automation, request, description))
+        return JSONResponse(await get_replay_test(service, history, request, description))
 
     async def with_status(request: Request, description: FunctionJson) -> Response:
-        access = DataAccess.for_request(automation, request)
+        access = service.data_access(request)
         visible, status = await access.description(description), await access.status(description)
         body: FunctionJson = {**visible, "status": status.as_json()}
         return JSONResponse(body, headers={"etag": _etag(description)})
 
     async def list_unknown(request: Request) -> Response:
         """List the functions that are in the cluster but not in the state."""
-        unknown, holder = sorted(automation.health_monitor.unknown), request.state.holder
+        unknown, holder = sorted(health_monitor.unknown), request.state.holder
         visible = [vars(function) for function in unknown if holder.may_access(function.third_party_id)]
         return JSONResponse({"functions": visible})
 
     async def plan_restoration(request: Request) -> Response:
         function_id = function_from_path(request)
-        restoration = await automation.readers.call(automation.restorer.plan, function_id)
+        restoration = await service.readers.call(restorer.plan, function_id)
         return JSONResponse(restoration_json(function_id, restoration))
 
     async def restore(request: Request) -> Response:
@@ -148,7 +157,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         )
         renew = parameters.validate(request.query_params, _RESTORE_PARAMETERS).get("renew") == "true"
         return JSONResponse(
-            restoration_json(function_id, await automation.restore(function_id, meta, renew=renew))
+            restoration_json(function_id, await restore_function(function_id, meta, renew=renew))
         )
 
     return [
@@ -164,16 +173,14 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
 
 async def get_replay_test(
-    automation: Automation, request: Request, description: FunctionJson
+    service: ServiceDependencies, history: InvocationHistory, request: Request, description: FunctionJson
 ) -> ReplayTestJson:
     """Return a function's latest replay test, with each invocation's result. Raises NotFound."""
     function, replay_test = function_from_path(request), description["trial"]
     if replay_test is None:
         raise NotFound(f"{function} has no replay test; deploy it with --replay-test, or set spec.replayTest")
-    history, with_data = automation.deps.invocation_history, request.state.holder.sees_data
-    invocations = await automation.readers.call(
-        history.report, function, replay_test["id"], with_data=with_data
-    )
+    with_data = request.state.holder.sees_data
+    invocations = await service.readers.call(history.report, function, replay_test["id"], with_data=with_data)
     return {**replay_test, "calls": invocations}
 
 

@@ -25,7 +25,8 @@ from automation.events.http_binding import media_type
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.queries import LogBatch, Query
+from automation.logs.queries import FunctionLogs, LogBatch, Query
+from automation.status.live_status import LiveStatus
 from service.auth.data_access import DataAccess
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotAcceptable, NotFound
@@ -71,16 +72,17 @@ END: Final = "end"
 _KEEP_ALIVE: Final = {EVENTS: ": nothing new\n\n", TEXT: ""}
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies, function_logs: FunctionLogs, live_status: LiveStatus
+) -> list[Endpoint]:
     """Return the function log endpoints. `follow` streams a log until the client disconnects."""
-    automation = service.automation
 
     async def logs(request: Request) -> Response:
         function = function_from_path(request)
         with contextlib.suppress(DependencyUnavailable):  # Its pods' logs may still be available.
-            if await automation.live_status.describe(function) is None:
+            if await live_status.describe(function) is None:
                 raise NotFound(f"there is no function {function}; GET /functions lists all functions")
-        return log_response(service, request, function)
+        return log_response(service, function_logs, request, function)
 
     async def correlated_logs(request: Request) -> Response:
         """Return the log lines of all functions for a correlation ID."""
@@ -88,7 +90,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         if "correlation_id" not in query:
             raise InvalidEvent("invalid query: correlation_id: missing")
         now, seconds = time.time_ns(), int(query.get("since", _DEFAULT_SINCE_SECONDS))
-        access = DataAccess.for_request(automation, request)
+        access = service.data_access(request)
         result = await access.correlated_lines(query["correlation_id"], now - seconds * SECOND, now)
         lines = [
             {**_line_json(line), "third_party_id": function.third_party_id, "parser_id": function.parser_id}
@@ -104,6 +106,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
 def log_response(
     service: ServiceDependencies,
+    function_logs: FunctionLogs,
     request: Request,
     function: FunctionId,
     run: Query = Query(),  # noqa: B008 - frozen
@@ -124,10 +127,8 @@ def log_response(
         revision=int(options.get("revision", 0)),
         after=after,
     )
-    access = DataAccess.for_request(service.automation, request)
-    log = _VisibleLog(
-        service.automation.function_logs.open(function, query), function, access, service.throttle
-    )
+    access = service.data_access(request)
+    log = _VisibleLog(function_logs.open(function, query), function, access, service.throttle)
     return LogResponse(
         log, content_type, _format_events if content_type == EVENTS else _format_text, service.health
     )

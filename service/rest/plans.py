@@ -1,8 +1,9 @@
 """Endpoints that list, approve and reject plans that are pending approval."""
 
+import datetime
 import re
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -10,7 +11,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.plans import PendingPlanJson
-from automation.app import Automation
 from automation.concurrency import large_payloads
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import Fields, format_value
@@ -19,9 +19,11 @@ from automation.events.model import Event, FunctionId, Reply, Sender
 from automation.events.string_formats import PLAN_ID, Syntax
 from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutcome
 from automation.functions.pending_approval import PendingApproval
-from automation.plans.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
-from automation.secrets.secret_changes import SecretChange, Status
-from automation.updates.secret_rotation import restart_event
+from automation.plans.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, PendingPlanIndex, Query
+from automation.plans.planner import Planner
+from automation.secrets.secret_changes import SecretChange, SecretChangeStore, Status
+from automation.stages.manager import StageManager
+from automation.updates.secret_rotation import SecretRotation, restart_event
 from components import stages
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
@@ -44,13 +46,24 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 }
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+@dataclass(frozen=True, kw_only=True)
+class PlanDependencies(ServiceDependencies):
+    """The components that the API and the console use to read, approve and reject plans."""
+
+    plans: PendingPlanIndex
+    planner: Planner
+    secret_changes: SecretChangeStore
+    secret_rotation: SecretRotation
+    stages: StageManager
+    clock: Callable[[], datetime.datetime]
+
+
+def endpoints(service: PlanDependencies) -> list[Endpoint]:
     """Return the endpoints. Approving a plan resends its event."""
-    automation = service.automation
 
     async def list_plans(request: Request) -> Response:
         query = parse_query(request, request.query_params)
-        page = await automation.readers.call(automation.deps.plans.page, query)
+        page = await service.readers.call(service.plans.page, query)
         return parameters.page_response("plans", page.plans, page.after)
 
     async def approve(request: Request) -> Response:
@@ -59,7 +72,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def reject(request: Request) -> Response:
         reason = _parse_reason(await read_object(request, '{"reason": "too expensive"}'))
-        return JSONResponse(await reject_plan(automation, request, reason))
+        return JSONResponse(await reject_plan(service, request, reason))
 
     return [
         Endpoint("GET", "/plans", list_plans),
@@ -68,16 +81,16 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     ]
 
 
-async def resolve_plan_id(automation: Automation, request: Request) -> str:
+async def resolve_plan_id(service: PlanDependencies, request: Request) -> str:
     """Return the full ID of the plan in the path, which may be a prefix. Raises NotFound."""
     requested: str = request.path_params["plan_id"]
     prefix = _ID_PREFIX.fullmatch(requested)
     tenant, matches = select_tenant(request), tuple[PendingPlanJson, ...]()
     if prefix:
         query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
-        matches = (await automation.readers.call(automation.deps.plans.page, query)).plans
+        matches = (await service.readers.call(service.plans.page, query)).plans
     plan_id = matches[0]["plan_id"] if len(matches) == 1 else requested
-    if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(automation, plan_id, tenant)):
+    if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(service, plan_id, tenant)):
         raise NotFound(
             "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"
         )
@@ -89,17 +102,17 @@ async def resolve_plan_id(automation: Automation, request: Request) -> str:
     return plan_id
 
 
-async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[Event, Reply]:
+async def approve_plan(service: PlanDependencies, request: Request) -> tuple[Event, Reply]:
     """Approve the plan in the path, and return its event with the reply. Raises PlatformError.
 
     An outdated plan's event is planned again, so that its sender need not resend it.
     """
-    automation, context = service.automation, request.state.context
-    plan_id = await resolve_plan_id(automation, request)
-    if change := await find_secret_change(automation, plan_id):
+    context = request.state.context
+    plan_id = await resolve_plan_id(service, request)
+    if change := await find_secret_change(service, plan_id):
         if request.state.holder.temporary_only:
-            await require_temporary(automation.stages, change.owner.third_party_id)
-        change = await automation.secret_rotation.approve(change, request.state.holder.sender, context.tenant)
+            await require_temporary(service.stages, change.owner.third_party_id)
+        change = await service.secret_rotation.approve(change, request.state.holder.sender, context.tenant)
         effect = (
             "new instances get the new value" if change.skips_restarts else "its functions are restarting"
         )
@@ -108,7 +121,7 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
     try:
         return await resend_event(service, context, plan_id, {"planid": plan_id})
     except PlanOutdated:
-        readers, plans = automation.readers, automation.deps.plans
+        readers, plans = service.readers, service.plans
         pending = (await readers.call(plans.page, Query(plan_id=plan_id, limit=1))).plans
         if not pending:
             raise
@@ -125,10 +138,10 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
         ) from None
 
 
-async def find_secret_change(automation: Automation, plan_id: str) -> SecretChange | None:
+async def find_secret_change(service: PlanDependencies, plan_id: str) -> SecretChange | None:
     """Return the change of secrets that a plan stands for, if any. Raises NotFound if it is not pending."""
-    change = await automation.readers.call(automation.deps.secret_changes.find, plan_id)
-    if change is None or change.is_pending(automation.deps.clock()):
+    change = await service.readers.call(service.secret_changes.find, plan_id)
+    if change is None or change.is_pending(service.clock()):
         return change
     reason = f": {change.rejection}" if change.rejection else ""
     outcome = {
@@ -141,13 +154,13 @@ async def find_secret_change(automation: Automation, plan_id: str) -> SecretChan
 
 
 async def resend_event(
-    service: ServiceDependencies, context: RequestContext, plan_id: str, extensions: Mapping[str, Any]
+    service: PlanDependencies, context: RequestContext, plan_id: str, extensions: Mapping[str, Any]
 ) -> tuple[Event, Reply]:
     """Process the event of a plan again, with additional attributes. Raises NotFound.
 
     `plan_id` must come from `resolve_plan_id`, which checks the plan's tenant.
     """
-    readers, plans = service.automation.readers, service.automation.deps.plans
+    readers, plans = service.readers, service.plans
     message = await readers.call(plans.read_event, plan_id)
     if message is None:
         raise NotFound(
@@ -162,25 +175,25 @@ async def resend_event(
     return await service.cloud_events.process(incoming, unrestricted, again="dryrun" in extensions)
 
 
-async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
+async def reject_plan(service: PlanDependencies, request: Request, reason: str) -> dict[str, Any]:
     """Reject the plan in the request path, and return the response body. Raises NotFound."""
-    plan_id, holder = await resolve_plan_id(automation, request), request.state.holder
+    plan_id, holder = await resolve_plan_id(service, request), request.state.holder
     outcome = ApprovalOutcome(reason=reason, by=holder.name)
 
     def reject_recorded_plan() -> tuple[FunctionId, PendingApproval] | None:
-        function = automation.deps.plans.function_of(plan_id)
-        pending = automation.deps.planner.reject(function, plan_id, outcome) if function else None
+        function = service.plans.function_of(plan_id)
+        pending = service.planner.reject(function, plan_id, outcome) if function else None
         return (function, pending) if function and pending else None
 
     rejected: tuple[FunctionId, PendingApproval] | None
-    if change := await find_secret_change(automation, plan_id):
-        await automation.secret_rotation.reject(change, outcome)
+    if change := await find_secret_change(service, plan_id):
+        await service.secret_rotation.reject(change, outcome)
         rejected = change.gated[0], change.approval
     else:
-        rejected = await automation.readers.call(reject_recorded_plan)
+        rejected = await service.readers.call(reject_recorded_plan)
     if rejected is None:
         raise NotFound(
-            await automation.readers.call(automation.deps.plans.end_reason, plan_id)
+            await service.readers.call(service.plans.end_reason, plan_id)
             or "no pending plan has this ID; GET /plans lists all pending plans"
         )
     function, pending_plan = rejected
@@ -211,7 +224,7 @@ def _parse_reason(body: dict[str, Any]) -> str:
     return reason
 
 
-async def _is_own_plan(automation: Automation, plan_id: str, scope: str) -> bool:
+async def _is_own_plan(service: PlanDependencies, plan_id: str, scope: str) -> bool:
     """Return whether a plan exists, and all plans with its ID are in a credential's scope."""
-    tenant_ids = await automation.readers.call(automation.deps.plans.find_tenants, plan_id)
+    tenant_ids = await service.readers.call(service.plans.find_tenants, plan_id)
     return bool(tenant_ids) and all(stages.includes(scope, tenant_id) for tenant_id in tenant_ids)

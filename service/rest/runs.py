@@ -6,7 +6,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Awaitable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final, TypeVar
 
 from starlette.datastructures import QueryParams
@@ -15,24 +15,33 @@ from starlette.responses import Response
 
 from automation import untrusted_json
 from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
-from automation.app import Automation
 from automation.concurrency import large_payloads
 from automation.dead_letters import display
-from automation.durable.compatibility import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
+from automation.durable.compatibility import (
+    MAX_BYTES,
+    REPLAYS_PER_RUN,
+    CompatibilityChecker,
+    Replays,
+    redact_report,
+)
 from automation.durable.operations import RequestRejected
+from automation.durable.runs import DurableRuns
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import Invocation
 from automation.events.string_formats import Syntax
+from automation.invocations.job_runs import JobRuns
 from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, response_json
 from automation.logs.lines import SECOND, PodLine, progress
+from automation.logs.queries import FunctionLogs
 from automation.logs.queries import Query as LogQuery
-from automation.periodic.periodic_tasks import RUNS
-from automation.runs.invocation_history import RunFilter
+from automation.periodic.periodic_tasks import RUNS, PeriodicTasks
+from automation.runs.invocation_history import InvocationHistory, RunFilter
+from automation.runs.receiver import RecordReceiver
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_journal, redact_lines, redact_response
-from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
-from service.auth.data_access import DataAccess
+from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
+from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
 from service.clients import dead_letter_client
 from service.dependencies import ServiceDependencies
@@ -73,19 +82,32 @@ _CALLBACK_EXAMPLE: Final = '{"step": "approval", "result": true}'
 _T = TypeVar("_T")
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+@dataclass(frozen=True, kw_only=True)
+class RunDependencies(ServiceDependencies):
+    """The components that the API and the console use to read and change runs."""
+
+    runs: Runs
+    records: RecordReceiver
+    invocation_history: InvocationHistory
+    durable_runs: DurableRuns
+    job_runs: JobRuns
+    function_logs: FunctionLogs
+    live_status: LiveStatus
+    periodic_tasks: PeriodicTasks
+
+
+def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def list_runs(request: Request) -> Response:
-        access = DataAccess.for_request(automation, request)
-        page = await query_runs(automation, request, request.query_params)
+        access = service.data_access(request)
+        page = await query_runs(service, request, request.query_params)
         dropped = {"dropped_records": page.dropped_records} if page.dropped_records else {}
         return parameters.page_response("runs", await access.describe_runs(page.runs), page.after, **dropped)
 
     async def get_run(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        details = await run_details(automation, run)
+        run = await get_requested_run(service, request)
+        details = await run_details(service, run)
         dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
         details["dead_letter"] = dead_letter["id"] if dead_letter else None
         if dead_letter:
@@ -93,56 +115,52 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return JSONResponse(details)
 
     async def retry(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
+        run = await get_requested_run(service, request)
         return JSONResponse(await retry_run(service, request, run))
 
     async def cancel(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        await cancel_run(automation, run, request.state.holder.name)
+        run = await get_requested_run(service, request)
+        await cancel_run(service, run, request.state.holder.name)
         return JSONResponse({"run_id": run.id, "status": "cancelled", "message": "the run was cancelled"})
 
     async def callback(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        return JSONResponse(await _handle_callback(automation, request, run))
+        run = await get_requested_run(service, request)
+        return JSONResponse(await _handle_callback(service, request, run))
 
     async def logs(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        return log_response(service, request, run.function, log_query(run))
+        run = await get_requested_run(service, request)
+        return log_response(service, service.function_logs, request, run.function, log_query(run))
 
     async def count_waiting(request: Request) -> Response:
-        waiting_runs = await automation.durable_runs.open(function_from_path(request))
+        waiting_runs = await service.durable_runs.open(function_from_path(request))
         return JSONResponse(
             {"count": len(waiting_runs), "revisions": Counter(run.revision for run in waiting_runs)}
         )
 
     async def check(request: Request) -> Response:
-        return await report_response(
-            request, await automation.durable_checks.check(function_from_path(request))
-        )
+        return await report_response(request, await durable_checks.check(function_from_path(request)))
 
     async def move(request: Request) -> Response:
         user_name = request.state.holder.name
         return await report_response(
-            request, await automation.durable_checks.move(function_from_path(request), user_name)
+            request, await durable_checks.move(function_from_path(request), user_name)
         )
 
     async def report_response(request: Request, report: Mapping[str, Any]) -> Response:
-        is_restricted = await DataAccess.for_request(automation, request).is_restricted(
-            function_from_path(request)
-        )
+        is_restricted = await service.data_access(request).is_restricted(function_from_path(request))
         return JSONResponse(redact_report(report) if is_restricted else report)
 
     async def get_replay_requests(request: Request) -> Response:
         """Return the replay requests that a client runs against undeployed code."""
-        requests = await automation.durable_checks.replay_inputs(function_from_path(request))
+        requests = await durable_checks.replay_inputs(function_from_path(request))
         # They contain complete journals, because replaying redacted ones would give wrong verdicts.
         if requests:
-            await DataAccess.for_request(automation, request).require(function_from_path(request))
+            await service.data_access(request).require(function_from_path(request))
         return JSONResponse({"questions": requests})
 
     async def evaluate_replays(request: Request) -> Response:
         replays = _parse_replays(await read_object(request, _REPLAYS_EXAMPLE, MAX_BYTES))
-        return JSONResponse(await automation.durable_checks.judge(function_from_path(request), replays))
+        return JSONResponse(await durable_checks.judge(function_from_path(request), replays))
 
     return [
         Endpoint("GET", "/runs", list_runs),
@@ -159,7 +177,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     ]
 
 
-async def query_runs(automation: Automation, request: Request, query_params: QueryParams) -> Page:
+async def query_runs(service: RunDependencies, request: Request, query_params: QueryParams) -> Page:
     """Return a page of the runs that a request may access. Raises PlatformError.
 
     With `all`, `slowest` or `text`, the page includes recorded invocations.
@@ -170,16 +188,16 @@ async def query_runs(automation: Automation, request: Request, query_params: Que
     query = Query(**values)
     if include_all or slowest or text:
         run_filter = RunFilter(with_data=request.state.holder.sees_data, text=text, slowest=bool(slowest))
-        page = await automation.readers.call(automation.deps.invocation_history.page, query, run_filter)
+        page = await service.readers.call(service.invocation_history.page, query, run_filter)
     else:
-        page = await automation.runs.list(query)
+        page = await service.runs.list(query)
     if query.after:
         return page
-    dropped_records = await automation.readers.call(automation.records.count_dropped, query)
+    dropped_records = await service.readers.call(service.records.count_dropped, query)
     return replace(page, dropped_records=dropped_records)
 
 
-async def get_requested_run(automation: Automation, request: Request) -> Run:
+async def get_requested_run(service: RunDependencies, request: Request) -> Run:
     """Return the run whose ID or ID prefix is in the path, redacted as needed for the sender.
 
     Raises PlatformError.
@@ -188,39 +206,39 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
     run = None
     if _ID.fullmatch(run_id):
         with_data = request.state.holder.sees_data
-        run = await automation.runs.find(run_id) or await automation.readers.call(
-            automation.deps.invocation_history.find, run_id, with_data=with_data
+        run = await service.runs.find(run_id) or await service.readers.call(
+            service.invocation_history.find, run_id, with_data=with_data
         )
     if run is None or not request.state.holder.may_access(run.function.third_party_id):
         raise NotFound(
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
             "/runs lists all runs"
         )
-    (visible,) = await DataAccess.for_request(automation, request).runs([run])
+    (visible,) = await service.data_access(request).runs([run])
     return visible
 
 
-async def run_details(automation: Automation, run: Run) -> RunDetailsJson:
+async def run_details(service: RunDependencies, run: Run) -> RunDetailsJson:
     """Return a run's details as JSON, except for data that only its dead letter has."""
-    run = await with_failure_lines(automation.function_logs, run)
+    run = await with_failure_lines(service.function_logs, run)
     if run.kind == DURABLE:
-        return {**run.as_details_json(), **await _load_steps(automation, run)}
-    (observed,) = await automation.live_status.runs([run])
+        return {**run.as_details_json(), **await _load_steps(service, run)}
+    (observed,) = await service.live_status.runs([run])
     return {
         "obstacle": None,
         **observed,
         **run.as_details_json(),
         "state": observed["state"],
-        "data": await load_run_data(automation, run),
-        "progress": await load_progress(automation, run),
+        "data": await load_run_data(service, run),
+        "progress": await load_progress(service, run),
     }
 
 
-async def load_run_data(automation: Automation, run: Run) -> Any:
+async def load_run_data(service: RunDependencies, run: Run) -> Any:
     """Return the handler's input as JSON, or None if the event is not stored or is redacted."""
     if run.is_redacted:
         return None
-    message = await automation.runs.event(run.id) if run.has_event else None
+    message = await service.runs.event(run.id) if run.has_event else None
     return _payload_of(message) if message else untrusted_json.loads_or_text(run.data or "null")
 
 
@@ -230,19 +248,19 @@ def _payload_of(message: bytes) -> Any:
     return event["data"].get("payload") if isinstance(event, dict) else event
 
 
-async def load_progress(automation: Automation, run: Run) -> JobProgressJson | None:
+async def load_progress(service: RunDependencies, run: Run) -> JobProgressJson | None:
     """Return a running Job's progress if its handler logs any, otherwise None."""
     if run.kind != JOB or run.state != RUNNING:
         return None
-    return progress(await latest_lines(automation, run))
+    return progress(await latest_lines(service, run))
 
 
-async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
+async def latest_lines(service: RunDependencies, run: Run) -> list[PodLine]:
     """Return the last readable lines of a run's log. Errors are ignored, as its node may be down."""
     lines = list[PodLine]()
     with contextlib.suppress(PlatformError):
         query = replace(log_query(run), tail=_PROGRESS_LINES)
-        with contextlib.closing(automation.function_logs.open(run.function, query)) as log:
+        with contextlib.closing(service.function_logs.open(run.function, query)) as log:
             while part := await log.read(LOG_TIMEOUT_SECONDS):
                 lines += part.lines
                 if part.ended:
@@ -262,10 +280,10 @@ def log_query(run: Run) -> LogQuery:
     )
 
 
-async def cancel_run(automation: Automation, run: Run, by: str) -> None:
+async def cancel_run(service: RunDependencies, run: Run, by: str) -> None:
     """Cancel a run, or dismiss a failed invocation. Raises StateConflict for any other finished run."""
     if run.is_dismissible:
-        if not await automation.runs.dismiss([run.entry.run_id], by):
+        if not await service.runs.dismiss([run.entry.run_id], by):
             raise StateConflict("this failure is only in the invocation history, and needs no dismissal")
     elif run.next_try_at:
         raise StateConflict(
@@ -273,28 +291,27 @@ async def cancel_run(automation: Automation, run: Run, by: str) -> None:
         )
     elif run.kind == DURABLE and run.state == RUNNING:
         reason = f"cancelled by {by}" if by else "cancelled"
-        await _conflict_if_rejected(automation.durable_runs.stop(run.id, {"ErrorMessage": reason}))
-    elif not await automation.readers.call(automation.deps.job_runs.cancel, run, by):
+        await _conflict_if_rejected(service.durable_runs.stop(run.id, {"ErrorMessage": reason}))
+    elif not await service.readers.call(service.job_runs.cancel, run, by):
         raise StateConflict(f"cannot cancel this run: it is {run.state}")
 
 
 async def retry_run(
-    service: ServiceDependencies, request: Request, run: Run, context: RequestContext | None = None
+    service: RunDependencies, request: Request, run: Run, context: RequestContext | None = None
 ) -> dict[str, Any]:
     """Resend a run's event to the current revision, and return the result. Raises PlatformError.
 
     The event is stored if the invocation was synchronous. Otherwise it is a dead letter. A request that
     retries several runs passes a context for each.
     """
-    automation = service.automation
     if run.kind == JOB:
         if run.state in (WAITING, RUNNING):
             raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
-        await automation.readers.call(automation.deps.job_runs.retry, run, request.state.holder.name)
-        automation.periodic_tasks.trigger(RUNS)
+        await service.readers.call(service.job_runs.retry, run, request.state.holder.name)
+        service.periodic_tasks.trigger(RUNS)
         return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
     if run.kind == DURABLE:
-        return await _retry_durable(automation, request, run)
+        return await _retry_durable(service, request, run)
     if run.succeeded_first_try:
         raise StateConflict(
             "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
@@ -304,7 +321,7 @@ async def retry_run(
             f"the platform is still retrying this event (next attempt at {run.next_try_at:%H:%M:%S} UTC); "
             "retry it manually if that attempt also fails"
         )
-    message, context = await automation.runs.event(run.id), context or request.state.context
+    message, context = await service.runs.event(run.id), context or request.state.context
     # Take the time first: a fast function can fail again before the replay request returns.
     now = datetime.datetime.now(datetime.UTC)
     retry_entry = replace(
@@ -312,14 +329,14 @@ async def retry_run(
     )
     if message is None:
         await dead_letter_client.replay(service.letters, request, run)
-        await automation.runs.add(retry_entry)
+        await service.runs.add(retry_entry)
         return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
     incoming = await large_payloads.run(len(message), read, STRUCTURED_HEADERS, message, context)
-    await automation.runs.add(retry_entry)
+    await service.runs.add(retry_entry)
     event, reply = await service.cloud_events.process(incoming, context, again=True)
     if reply.answer is None or not isinstance(event, Invocation):
         return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
-    await automation.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
+    await service.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
     status = "failed" if reply.answer.status >= MIN_ERROR_STATUS else "succeeded"
     result = redact_response(response_json(reply.answer)) if run.is_redacted else response_json(reply.answer)
     return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
@@ -358,10 +375,10 @@ def _is_replay(value: Any) -> bool:
     )
 
 
-async def _load_steps(automation: Automation, run: Run) -> JournalJson:
+async def _load_steps(service: RunDependencies, run: Run) -> JournalJson:
     """Return a durable run's data and steps, and its final state if that is not recorded yet."""
     try:
-        details = await automation.durable_runs.describe_steps(run.id)
+        details = await service.durable_runs.describe_steps(run.id)
     except RequestRejected:  # The steps are deleted a few days after a run finishes.
         return {"data": None, "steps": []}
     details = redact_journal(details) if run.is_redacted else details
@@ -373,7 +390,7 @@ async def _load_steps(automation: Automation, run: Run) -> JournalJson:
     return details
 
 
-async def _handle_callback(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+async def _handle_callback(service: RunDependencies, request: Request, run: Run) -> dict[str, Any]:
     """Complete a run's callback from the request's body. Raises InvalidEvent and StateConflict."""
     body = await read_object(request, _CALLBACK_EXAMPLE)
     if not body.keys() <= {"step", "result", "error"} or ("result" in body) is ("error" in body):
@@ -383,30 +400,28 @@ async def _handle_callback(automation: Automation, request: Request, run: Run) -
     step, error = body.get("step") or "", body.get("error")
     if not (isinstance(step, str) and isinstance(error or "", str)):
         raise InvalidEvent("body: `step` and `error` must be strings")
-    await complete_callback(automation, run, step, body.get("result"), error, request.state.holder.name)
+    await complete_callback(service, run, step, body.get("result"), error, request.state.holder.name)
     return {"run_id": run.id, "status": "answered", "message": "the run was resumed"}
 
 
 async def complete_callback(
-    automation: Automation, run: Run, step: str, result: Any, error: str | None, by: str
+    service: RunDependencies, run: Run, step: str, result: Any, error: str | None, by: str
 ) -> None:
     """Complete a callback with a result, or with `error` if it is set. Raises StateConflict."""
     if run.kind != DURABLE:
         raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     error_object = None if error is None else {"ErrorMessage": error}
-    await _conflict_if_rejected(
-        automation.durable_runs.complete_step(run.id, step, payload, error_object, by)
-    )
+    await _conflict_if_rejected(service.durable_runs.complete_step(run.id, step, payload, error_object, by))
 
 
-async def _retry_durable(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+async def _retry_durable(service: RunDependencies, request: Request, run: Run) -> dict[str, Any]:
     """Start a new run with the data of a finished one, optionally `from` a step.
 
     Raises StateConflict.
     """
     step, user_name = request.query_params.get("from", ""), request.state.holder.name
-    new_run_id = await _conflict_if_rejected(automation.durable_runs.retry_run(run.id, step, user_name))
+    new_run_id = await _conflict_if_rejected(service.durable_runs.retry_run(run.id, step, user_name))
     return {
         "run_id": new_run_id,
         "status": "accepted",

@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.events.string_formats import PLAN_ID, VARIABLE_NAME
 from automation.secrets import secret_values
 from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
-from automation.secrets.secret_changes import Restart, SecretChange, Status
+from automation.secrets.secret_changes import Restart, SecretChange, SecretChangeStore, Status
 from automation.updates.secret_rotation import SecretRotation
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
@@ -36,7 +36,10 @@ _MAX_BODY_BYTES: Final = 2 * 1024 * 1024
 
 
 def endpoints(
-    service: ServiceDependencies, secrets: FunctionSecrets, rotation: SecretRotation
+    service: ServiceDependencies,
+    secrets: FunctionSecrets,
+    rotation: SecretRotation,
+    changes: SecretChangeStore,
 ) -> list[Endpoint]:
     """Return the endpoints. The function need not exist, because its first deployment may need a secret."""
 
@@ -84,8 +87,7 @@ def endpoints(
 
     async def get_change(request: Request) -> Response:
         change_id = request.path_params["plan_id"]
-        readers, changes = service.automation.readers, service.automation.deps.secret_changes
-        change = await readers.call(changes.find, change_id) if PLAN_ID.accepts(change_id) else None
+        change = await service.readers.call(changes.find, change_id) if PLAN_ID.accepts(change_id) else None
         if change is None or not change.owner.matches(select_tenant(request)):
             raise NotFound("no change of secrets has this ID")
         return JSONResponse(_describe(change, request))

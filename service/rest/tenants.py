@@ -9,7 +9,10 @@ from starlette.responses import Response
 from automation.events.field_readers import parse_time
 from automation.events.function_ids import NAME
 from automation.events.string_formats import Syntax
-from automation.tenant_usage import read_usage
+from automation.metering.report import UsageReports
+from automation.settings import AutomationSettings
+from automation.stored_tokens import StoredTokens
+from automation.tenant_usage import TenantUsage
 from components import stages
 from components.settings.tenant_quotas import Quota
 from service.auth.tenant_scope import select_tenant
@@ -21,19 +24,22 @@ from service.routes.routing import Endpoint
 _TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
 
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+def endpoints(
+    service: ServiceDependencies,
+    *,
+    settings: AutomationSettings,
+    tenant_usage: TenantUsage,
+    stored_tokens: StoredTokens,
+    usage_reports: UsageReports,
+) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def list_tenants(request: Request) -> Response:
-        settings = automation.deps.settings
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
         selected = stages.owner_of(select_tenant(request, query.get("third_party_id", "")))
-        usage = await automation.readers.call(read_usage, selected, automation.deps)
+        usage = await service.readers.call(tenant_usage.read, selected)
         rates = service.event_quota.rates()
-        tokens = Counter(
-            stages.owner_of(token.tenant) for token in (await automation.stored_tokens.read_all()).values()
-        )
+        tokens = Counter(stages.owner_of(token.tenant) for token in (await stored_tokens.read_all()).values())
         known = {*usage, *rates, *tokens, *settings.tenants.quota_overrides} - {""}
         tenants = []
         for tenant in [selected] if selected else sorted(known):
@@ -54,6 +60,6 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         query = parameters.validate(request.query_params, allowed)
         scope = select_tenant(request, query.get("third_party_id", ""))
         since, until = parse_time(query.get("since")), parse_time(query.get("until"))
-        return JSONResponse(await automation.usage_reports.read(scope, since, until))
+        return JSONResponse(await usage_reports.read(scope, since, until))
 
     return [Endpoint("GET", "/tenants", list_tenants), Endpoint("GET", "/usage", get_usage)]

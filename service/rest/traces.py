@@ -1,40 +1,39 @@
 """The endpoint that returns the trace of a run as a tree."""
 
 import datetime
+from collections.abc import Callable
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.runs import TraceJson
-from automation.app import Automation
 from automation.runs.record import CALL, RUNNING, WAITING, Run
 from automation.runs.trace_tree import build_tree
-from automation.runs.traces import find_trace
-from service.auth.data_access import DataAccess
+from automation.runs.traces import Trace
 from service.dependencies import ServiceDependencies
 from service.http.responses import JSONResponse
-from service.rest.runs import get_requested_run
+from service.rest.runs import RunDependencies, get_requested_run
 from service.routes.routing import Endpoint
 
+FindTrace = Callable[[Run], Trace]
 
-def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+
+def endpoints(service: RunDependencies, find_trace: FindTrace) -> list[Endpoint]:
     """Return the endpoints."""
-    automation = service.automation
 
     async def get_trace(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        return JSONResponse(await describe_trace(automation, request, run))
+        run = await get_requested_run(service, request)
+        return JSONResponse(await describe_trace(service, find_trace, request, run))
 
     return [Endpoint("GET", "/runs/{run_id}/trace", get_trace)]
 
 
-async def describe_trace(automation: Automation, request: Request, run: Run) -> TraceJson:
+async def describe_trace(
+    service: ServiceDependencies, find_trace: FindTrace, request: Request, run: Run
+) -> TraceJson:
     """Return a run's trace as JSON, redacted as needed for the sender. Raises PlatformError."""
-    deps = automation.deps
-    trace = await automation.readers.call(
-        find_trace, run, deps.function_list, deps.runs, deps.invocation_history
-    )
-    nodes = build_tree(await DataAccess.for_request(automation, request).runs(trace.runs))
+    trace = await service.readers.call(find_trace, run)
+    nodes = build_tree(await service.data_access(request).runs(trace.runs))
     start = min(node.run.began_at for node in nodes)
     return {
         "correlation_id": run.entry.correlation_id or None,

@@ -147,6 +147,7 @@ async def test_purge_is_audited(deployed):
     deps, sink = world.automation.deps, GuardedSink(broker, CircuitBreaker(NEVER_OPEN))
     world.automation.audit_log.close()
     world.automation.audit_log = log = AuditLog(deps.objects, sink, lambda: None, deps.clock, deps.system)
+    world.create_app()
     world.write_tokens("name=oli rights=operate")
 
     await client_of(world).delete(f"{PATH}/backlog")

@@ -207,12 +207,13 @@ async def test_batch_is_processed_in_order(count, serve, automation):
     assert [received.meta.id for received in automation.events] == ids
 
 
-async def test_batch_continues_after_failure(client, automation, logged):
+async def test_batch_continues_after_failure(serve, automation, logged):
     good, failures = (
         automation.reply,
         [errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")],
     )
     automation.handle = AsyncMock(side_effect=[good, good, good, *failures])
+    client = serve()
     for events, statuses, status, expected, retry_after in [
         ([event(), event(None), "no event", event(id="c")], [200, 400, 400, 200], 400, "type: missing", None),
         ([event(), event(id="missing"), event(id="away")], [200, 422, 503], 503, "no code", "5"),

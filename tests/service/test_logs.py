@@ -8,13 +8,13 @@ from tests.service.messages import DATA, OLDER, START, alone_in_a_batch, binary,
 SECRET = "swordfish-in-data"
 
 
-async def test_log_lines_carry_event_and_correlation_ids(client, automation, logged):
+async def test_log_lines_carry_event_and_correlation_ids(serve, automation, logged):
     async def handle(event):
         logging.getLogger("automation").info("working", extra={"kl_step": "one", "ignored": SECRET})
         return automation.reply
 
     automation.handle = handle
-    await client.post_event(binary(id="e-7"), x_correlation_id="abc")
+    await serve().post_event(binary(id="e-7"), x_correlation_id="abc")
 
     (line,) = logged("request completed")
     ids = {"correlation_id": "abc", "event_id": "e-7", "event_type": START, **DATA}
