@@ -7,11 +7,10 @@ import re
 import threading
 import time
 from collections.abc import Mapping
-from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .events import CHAIN_ATTRIBUTES, Envelope
+from .events import CHAIN_ATTRIBUTES, Envelope, new_id
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -117,8 +116,9 @@ class Context:
 
     def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
         """Publish an event, and return its ID once it is stored. Raises EmitError."""
-        publishing = import_module(".publishing", __package__)  # Lazily: http.client slows a cold start.
-        return str(publishing.emit(event_type, data, attributes, self, self.inherited_attributes()))
+        from . import publishing  # Imported lazily: http.client slows a cold start.
+
+        return publishing.emit(event_type, data, attributes, self, self.inherited_attributes())
 
     async def emit_async(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
         """Like `emit`, but does not block the event loop."""
@@ -194,29 +194,6 @@ current: contextvars.ContextVar[Context | None] = contextvars.ContextVar("curren
 def current_invocation() -> Context | None:
     """Return the invocation of the running code, or the one that started its thread."""
     return current.get() or getattr(threading.current_thread(), "call", None)
-
-
-def new_id() -> str:
-    """Return a random UUID (version 4) as a string. Thread-safe.
-
-    Importing uuid would add 8 ms to a cold start. IDs are generated in batches, with one system call.
-    """
-    while True:
-        try:
-            return _ids.pop()  # atomic
-        except IndexError:
-            digits = os.urandom(16 * _ID_BATCH_SIZE).hex()
-            _ids.extend(_uuid(digits[offset : offset + 32]) for offset in range(0, len(digits), 32))
-
-
-def _uuid(digits: str) -> str:
-    variant = "89ab"[int(digits[16], 16) & 3]
-    return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
-
-
-_ID_BATCH_SIZE = 64
-_ids: list[str] = []
-os.register_at_fork(after_in_child=_ids.clear)
 
 
 _NO_TRACE = Trace()

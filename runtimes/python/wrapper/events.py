@@ -8,12 +8,13 @@ the data, or an object whose only key is `payload`.
 `namespace` are not checked, because Triggers have already routed the event. Through the Broker, such an event
 arrives as a `parser.start` whose `invocation` extension has the original attributes.
 
-This module has no side effects.
+Decoding has no side effects: callers pass `new_id`, which generates the IDs of events and invocations.
 """
 
 import base64
 import contextlib
 import json
+import os
 import re
 from codecs import BOM_UTF8
 from collections.abc import Callable, Mapping
@@ -357,3 +358,26 @@ def unquote(value: str) -> str:
         return octets.encode("latin-1").decode()
     except UnicodeDecodeError:
         return octets
+
+
+def new_id() -> str:
+    """Return a random UUID (version 4) as a string. Thread-safe.
+
+    Importing uuid would add 8 ms to a cold start. IDs are generated in batches, with one system call.
+    """
+    while True:
+        try:
+            return _ids.pop()  # atomic
+        except IndexError:
+            digits = os.urandom(16 * _ID_BATCH_SIZE).hex()
+            _ids.extend(_uuid(digits[offset : offset + 32]) for offset in range(0, len(digits), 32))
+
+
+def _uuid(digits: str) -> str:
+    variant = "89ab"[int(digits[16], 16) & 3]
+    return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
+
+
+_ID_BATCH_SIZE = 64
+_ids: list[str] = []
+os.register_at_fork(after_in_child=_ids.clear)

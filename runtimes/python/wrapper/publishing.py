@@ -12,10 +12,10 @@ import json
 import os
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Protocol
 from urllib.parse import quote, urlsplit
 
-from .context import Context, new_id
+from .events import new_id
 from .limits import MAX_EVENT_BYTES
 from .results import encode_json, invalid_value_path
 
@@ -40,11 +40,20 @@ class EmitError(Exception):
         """Whether a later attempt may succeed."""
 
 
+class InvocationContext(Protocol):
+    """The members of a handler's `Context` that affect publishing."""
+
+    is_replay_check: bool
+
+    def remaining_seconds(self) -> float:
+        """Return the seconds until the handler's deadline."""
+
+
 def emit(
     event_type: str,
     data: Any,
     attributes: Mapping[str, Any],
-    context: Context | None,
+    context: InvocationContext | None,
     inherited: Mapping[str, str],
 ) -> str:
     """Publish an event, and return its ID. Raises EmitError.

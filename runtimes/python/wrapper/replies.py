@@ -8,8 +8,8 @@ from json.encoder import encode_basestring as quoted
 from typing import Any
 
 from .call_failures import Failure, Outcome
-from .context import Context, new_id
-from .events import CHAIN_ATTRIBUTES, DIRECT_TYPE
+from .context import Context
+from .events import CHAIN_ATTRIBUTES, DIRECT_TYPE, new_id
 from .http11 import Response
 
 RESPONSE_PREFIX = "io.knative.lambda.response."

@@ -5,8 +5,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from .call_failures import Outcome, ResultNotJson, result_too_large
-from .context import Context
-from .events import DIRECT_SOURCE
+from .events import DIRECT_SOURCE, Envelope
 from .limits import MAX_RESULT_BYTES
 
 MAX_PATH_CHARACTERS = 200
@@ -64,13 +63,13 @@ encode_json = json.JSONEncoder(
 ).encode
 
 
-def enforce_size_limit(context: Context, outcome: Outcome) -> Outcome:
+def enforce_size_limit(event: Envelope, outcome: Outcome) -> Outcome:
     """Return a failure if the result is too large for the Broker, which would retry the event.
 
     Direct invocations have no limit.
     """
     text = outcome.result or ""
-    if len(text) * 4 <= MAX_RESULT_BYTES or context.event.source == DIRECT_SOURCE:
+    if len(text) * 4 <= MAX_RESULT_BYTES or event.source == DIRECT_SOURCE:
         return outcome
     size = len(text.encode("utf-8", "backslashreplace"))
     if size <= MAX_RESULT_BYTES:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from . import call_failures, dead_letters, durable, logs, pending_connections, records, replies
 from .call_failures import Failure, Outcome
-from .context import Context, correlation_id, new_id, parse_trace
-from .events import DIRECT_SOURCE, InvalidEvent, Invocation, decode, envelope_for_logging, is_form
+from .context import Context, correlation_id, parse_trace
+from .events import DIRECT_SOURCE, InvalidEvent, Invocation, decode, envelope_for_logging, is_form, new_id
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
@@ -178,7 +178,7 @@ class App:
         return response
 
     def _complete(self, request: Request, call: Invocation, context: Context, outcome: Outcome) -> Response:
-        outcome = enforce_size_limit(context, outcome)
+        outcome = enforce_size_limit(context.event, outcome)
         if self.recorder:
             self.recorder.add(request, call.data, context, outcome)
         self.record_metrics(context, outcome)

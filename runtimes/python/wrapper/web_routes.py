@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from . import call_failures, function_urls
 from .applications import Application
 from .call_failures import Failure, Outcome
-from .context import Context, new_id
-from .events import DIRECT_SOURCE, DIRECT_TYPE, Envelope, Invocation
+from .context import Context
+from .events import DIRECT_SOURCE, DIRECT_TYPE, Envelope, Invocation, new_id
 from .exchanges import StreamingExchange
 from .handlers import HandlerError
 from .http11 import SENT, Request, Response
