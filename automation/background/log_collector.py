@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from automation.background import log_gaps
 from automation.background.replica_shares import ReplicaRegistry, Shares
+from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pod_status import last_container_exit
@@ -25,7 +26,7 @@ from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, rev
 from automation.logs.stored_logs import DAY, HOUR, BucketLogStore
 from automation.periodic.periodic_tasks import Isolated, map_in_context
 from automation.periodic.task_leases import TaskCursor
-from automation.runs.compat import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
+from automation.runs.failure_samples import PROCESS_ENDED, sample_failures
 from automation.runs.invocation_history import has_invocation_history, is_durable
 from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
 from automation.runs.record import FAILED, Entry

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from automation.compat import applied_outputs
 from automation.events.model import FunctionId
+from automation.function_stacks import compat
 from automation.function_stacks.records import Record
 from automation.functions.program import (
     OLD_INSTANCES,
@@ -23,7 +23,7 @@ def is_outdated(outputs: Mapping[str, Any], state: FunctionState, settings: Auto
         return False
     required = environment_outputs(state, settings)
     is_applied = all(outputs.get(name, "") == value for name, value in required.items())
-    return not is_applied or applied_outputs.are_unverified(outputs)
+    return not is_applied or compat.has_unverified_outputs(outputs)
 
 
 def needs_new_instances(
@@ -40,10 +40,8 @@ def needs_new_instances(
     if state.applied is None:
         return False
     required = template_digest(state, settings)
-    if applied_outputs.are_unverified(snapshot.outputs):
-        return _has_other_template(record, required) or applied_outputs.names_replaced_revision(
-            state, read_service
-        )
+    if compat.has_unverified_outputs(snapshot.outputs):
+        return _has_other_template(record, required) or compat.names_replaced_revision(state, read_service)
     return bool(snapshot.outputs[TEMPLATE] != required)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from automation.compat.checkpoints import is_created_from
+from automation.function_stacks.compat import is_created_from
 from automation.functions.plan_model import Difference, Step
 from components.declarations import Component, Resource
 from kn_common.kubernetes_client.kubeconfig import ConfigError

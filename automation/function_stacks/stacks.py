@@ -22,9 +22,9 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
-from automation.compat.checkpoints import lease_seconds
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
 from automation.function_stacks.checkpoint import Checkpoint, Json
+from automation.function_stacks.compat import lease_seconds
 from automation.function_stacks.objects import (
     JOB,
     ObjectClient,

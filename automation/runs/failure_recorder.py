@@ -23,7 +23,7 @@ from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
 from automation.periodic.periodic_tasks import Isolated, map_in_context
 from automation.runs.batches import Origin, parse_entries, parse_event_ids
-from automation.runs.compat import (
+from automation.runs.failure_samples import (
     MAX_RECORDED_FAILURES,
     MAX_SIMILAR_FAILURES,
     PROCESS_ENDED,

@@ -18,7 +18,7 @@ from automation.events.model import FunctionId
 from automation.listings import MAX_SCANNED, Scan, read_names
 from automation.ports import ObjectStore
 from automation.runs import record
-from automation.runs.compat import MAX_EVENT_BYTES
+from automation.runs.failure_samples import MAX_EVENT_BYTES
 from automation.runs.record import (
     CANCELLED,
     FAILED,

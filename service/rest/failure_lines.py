@@ -9,7 +9,7 @@ from typing import Final
 from automation.errors import PlatformError
 from automation.logs.lines import MAX_LINES, SECOND, PodLine, invocation_end_record, timestamp_of
 from automation.logs.queries import FunctionLogs, Query
-from automation.runs.compat import MAX_CHARACTERS
+from automation.runs.failure_samples import MAX_CHARACTERS
 from automation.runs.record import FAILED, Entry, Run
 from automation.runs.redaction import redact_lines
 

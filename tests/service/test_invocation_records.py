@@ -11,7 +11,7 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs import history_buffer
-from automation.runs.compat import MAX_SIMILAR_FAILURES, PROCESS_ENDED
+from automation.runs.failure_samples import MAX_SIMILAR_FAILURES, PROCESS_ENDED
 from automation.runs.record import FAILURE_RESPONSE, milliseconds
 from automation.runs.store import Query
 from components.manifests import invocation_records, job_run

@@ -3,8 +3,8 @@
 import json
 import math
 
+from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
-from automation.runs.compat import FailedInvocationParser, OpenEvents
 from tests.automation.factories import FUNCTION, NOW, at
 from tests.automation.tables import cases
 

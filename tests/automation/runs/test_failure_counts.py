@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.runs.compat import sample_failures
+from automation.runs.failure_samples import sample_failures
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from automation.runs.store import RunStore
 from tests.automation.factories import FUNCTION, at

@@ -2,14 +2,13 @@
 
 import pytest
 
+from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.events.model import FunctionId
 from automation.logs.lines import MAX_LINES, parse_message
-from automation.runs.compat import (
+from automation.runs.failure_samples import (
     MAX_EVENT_BYTES,
     MAX_RECORDED_FAILURES,
     MAX_SIMILAR_FAILURES,
-    FailedInvocationParser,
-    OpenEvents,
     sample_failures,
 )
 from automation.runs.record import (

@@ -1,19 +1,23 @@
-"""Handles stacks that were last written by version 0.2.0 or earlier.
+"""Interprets the outputs, leases and pending operations of stacks that version 0.2.0 or earlier wrote.
 
 Those releases also wrote the environment's outputs when they applied no object, so the outputs prove nothing.
 They did not record the revision that Knative creates after a change of the environment either. Each of their
 writes drops the output `template`, which therefore identifies such a stack, also during a rolling update.
+
+Every update of a stack calls this module, so it cannot be in `automation.compat`, which depends on stacks.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, Final
 
 from automation.events.model import FunctionId
 from automation.functions.program import TEMPLATE
 from automation.functions.state import FunctionState
 
+_LEGACY_LEASE_SECONDS: Final = 120
 
-def are_unverified(outputs: Mapping[str, Any]) -> bool:
+
+def has_unverified_outputs(outputs: Mapping[str, Any]) -> bool:
     """Whether the outputs of a deployed function may name settings that were never applied."""
     return TEMPLATE not in outputs
 
@@ -30,3 +34,21 @@ def names_replaced_revision(
         return False
     status = (read_service(state.function) or {}).get("status") or {}
     return status.get("latestCreatedRevisionName") not in (None, deployment.revision)
+
+
+def lease_seconds(lease: Mapping[str, Any]) -> float:
+    """Return a lease's duration. Version 0.2.0 recorded none, and did not renew its leases."""
+    seconds: float = lease.get("leaseSeconds", _LEGACY_LEASE_SECONDS)
+    return seconds
+
+
+def is_created_from(live: Mapping[str, Any], declared: Mapping[str, Any], field_manager: str) -> bool:
+    """Whether `field_manager` created an object from a declaration, judging by the metadata of both.
+
+    Version 0.2.0 and earlier recorded pending operations without an update ID.
+    """
+    has_manager = any(
+        entry.get("manager") == field_manager and entry.get("operation") == "Update"
+        for entry in live.get("managedFields") or ()
+    )
+    return has_manager and (declared.get("labels") or {}).items() <= (live.get("labels") or {}).items()
