@@ -1,7 +1,7 @@
 """The logic of the control plane, the consumer and the dead-letter service, without their HTTP servers.
 
-- Changing a function: `events` parses the event, `updates` processes it, `functions` decides, `plans` applies
-  the approval gates, and `function_stacks` applies the objects.
+- Changing a function: `events` parses the event, whose JSON schemas are in `schemas`. `updates` processes it,
+  `functions` decides, `plans` applies the approval gates, and `function_stacks` applies the objects.
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
 - Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
@@ -9,6 +9,9 @@
 - Tenants: `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
 - Maintenance: `background` and `periodic`. Earlier releases: `compat`.
 
-`ports` has the interfaces to external systems, and `adapters` implements them. `assembly` constructs
-everything. Each package is described in its `__init__.py`, and pyproject.toml has the import rules.
+The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the
+package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and `app` creates
+the components from those. All packages use `settings` and `errors`.
+
+Each package is described in its `__init__.py`, and pyproject.toml has the import rules.
 """

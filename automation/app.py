@@ -42,7 +42,6 @@ from automation.events.model import (
     Reply,
     ServiceDelete,
 )
-from automation.function_lookups import FunctionLookups
 from automation.function_stacks import records
 from automation.functions import replies
 from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEnded
@@ -51,6 +50,7 @@ from automation.functions.state import FunctionState
 from automation.invocations import delayed_events
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.event_sources import EventSenders
+from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.invocation_handler import InvocationHandler
 from automation.invocations.invoker import Invoker
 from automation.invocations.process_exits import ProcessExits
@@ -73,11 +73,11 @@ from automation.runs.receiver import RecordReceiver
 from automation.runs.stopped_loops import StoppedLoops
 from automation.runs.store import Runs
 from automation.secrets.function_secrets import FunctionSecrets
+from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.manager import StageManager
 from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.live_status import LiveStatus
-from automation.stored_tokens import StoredTokens
-from automation.tenant_usage import TenantUsage
+from automation.status.tenant_usage import TenantUsage
 from automation.updates import event_admission, event_processor, secret_rotation
 from automation.updates.event_queues import EventQueues
 from automation.updates.secret_rotation import SecretRotation
@@ -110,7 +110,7 @@ class Automation:
         start_task = self.periodic_tasks.start_and_trigger
         self.readers = close_last(BoundedExecutor(system=system))
         """Threads for the blocking calls of requests, unless a component has its own."""
-        self.lookups = FunctionLookups(deps, self.readers)
+        self.lookups = close_last(FunctionLookups(settings, deps.names, deps.pod_logs, self.readers, system))
         self._readiness = close_last(
             ReadinessChecks({"storage": deps.store.check, "state": deps.stacks.check}, system)
         )

@@ -56,6 +56,7 @@ from automation.ports import (
 from automation.provenance.store import ProvenanceRecorder
 from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
 from automation.rollouts.public_addresses import AddressReader, PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
@@ -65,10 +66,9 @@ from automation.runs.store import RunStore
 from automation.secrets.function_secrets import SecretStorage
 from automation.secrets.secret_changes import SecretChangeStore
 from automation.secrets.secret_owners import SecretOwners
+from automation.secrets.stored_tokens import TokenStorage
 from automation.settings import AutomationSettings
-from automation.stage_expiries import Expiries
 from automation.status.backlogs import DeliveryReports
-from automation.stored_tokens import TokenStorage
 from kn_common.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0

@@ -28,7 +28,7 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents.
 - `builds/index/{time}/{tenant}/{parser}/{build}/{job}/{status}`: empty index objects. The time counts down,
   so a listing starts with the newest build. A listing reads at most 20,000 keys, about 10,000 builds.
-- `builds/tenants/{tenant}/…`: the same index for each tenant. See `automation/listings.py`.
+- `builds/tenants/{tenant}/…`: the same index for each tenant. See `automation/concurrency/listings.py`.
 - `builds/plans/{expiry}/{tenant}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that are pending
   approval, and their events.
 - `builds/own-images/{tag or digest}`, `builds/unused-images.json`: the images that builds have pushed, and

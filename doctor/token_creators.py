@@ -9,7 +9,7 @@ from typing import Final
 
 from automation.adapters.kubernetes.token_storage import CONFIG_MAP, DOCUMENT_KEY
 from automation.errors import PlatformError
-from automation.stored_tokens import parse_tokens
+from automation.secrets.stored_tokens import parse_tokens
 from components.manifests.service import TOKENS_SECRET
 from components.manifests.service_environment import TOKENS
 from components.settings import token_rules

@@ -23,7 +23,7 @@ from automation.functions import serialization
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
-from automation.stage_expiries import Expiries
+from automation.quotas.stage_expiries import Expiries
 
 _UNUSED_KEY: Final = "builds/unused-images.json"
 """Maps each unused digest to the time of the first pass that found it unused."""

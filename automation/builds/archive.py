@@ -14,7 +14,7 @@ from automation.builds.entries import (
     entry_key,
     load_entry,
 )
-from automation.listings import Scan
+from automation.concurrency.listings import Scan
 from automation.ports import ByteStream, ObjectStore
 from kn_common.system import REAL, System
 

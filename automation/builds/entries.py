@@ -19,10 +19,10 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from automation.api_types.builds import BuildJson, ScanJson
+from automation.concurrency.listings import TimeIndex
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
-from automation.listings import TimeIndex
 
 PENDING: Final = "pending"
 RUNNING: Final = "running"

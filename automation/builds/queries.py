@@ -21,12 +21,12 @@ from automation.builds.logs import (
     OpenLogs,
     read_tail,
 )
+from automation.concurrency.listings import Scan
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import Build, FunctionState
-from automation.listings import Scan
 from automation.ports import LiveLogs
 from components import stages
 from kn_common.system import REAL, System

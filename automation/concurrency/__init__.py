@@ -1,1 +1,1 @@
-"""Threads, slots and parser processes, which are divided fairly among tenants."""
+"""Threads, slots, parser processes and the listings of indexes, which are divided fairly among tenants."""

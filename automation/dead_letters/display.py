@@ -7,8 +7,8 @@ import base64
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation import untrusted_json
 from automation.dead_letters import causes
+from automation.events import untrusted_json
 from automation.events.http_binding import is_structured
 from automation.functions import texts
 

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
+from automation.concurrency.listings import first_keys_per_folder, tenant_prefixes
 from automation.errors import Saturated
 from automation.events.model import FunctionId
-from automation.listings import first_keys_per_folder, tenant_prefixes
 from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS

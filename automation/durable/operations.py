@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, Final, Self
 
-from automation import untrusted_json
+from automation.events import untrusted_json
 
 # Limits on the operations, results and wait times of durable runs.
 

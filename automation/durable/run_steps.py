@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from automation import untrusted_json
 from automation.api_types.runs import ErrorJson, JournalJson, RunWaitsJson, StepJson
 from automation.durable.operations import (
     CALLBACK,
@@ -29,6 +28,7 @@ from automation.durable.operations import (
 )
 from automation.durable.pending_callbacks import WAIT_FOR_CALLBACK, callback_prompt, enclosing_wait
 from automation.durable.run_state import Execution
+from automation.events import untrusted_json
 
 MAX_STEPS: Final = 500
 """Maximum number of steps shown for one run."""

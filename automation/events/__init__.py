@@ -1,1 +1,1 @@
-"""Parses and validates incoming events and function specs into typed events. No I/O."""
+"""Parses and validates incoming events, function specs and other JSON from tenants. No I/O."""

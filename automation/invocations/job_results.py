@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from automation import untrusted_json
+from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.functions.job_status import has_unreachable_pod, is_over, job_end
 from automation.functions.pod_status import last_container_exit

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from automation import untrusted_json
 from automation.api_types.runs import JobProgressJson
+from automation.events import untrusted_json
 from automation.functions import texts, time_texts
 
 # Formats a line for the CLI, the console and runs.

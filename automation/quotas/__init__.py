@@ -1,1 +1,1 @@
-"""Enforces the quotas of tenants."""
+"""Enforces the quotas of tenants, and records how long their temporary stages may exist."""

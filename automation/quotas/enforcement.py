@@ -19,8 +19,8 @@ from automation.function_stacks.function_list import FunctionList
 from automation.functions import quota_usage
 from automation.quotas.rejections import quota_exceeded
 from automation.quotas.reservations import Amounts, Reservations
+from automation.quotas.stage_expiries import Expiries
 from automation.settings import AutomationSettings
-from automation.stage_expiries import Expiries
 from components import stages
 from components.settings.tenant_quotas import Quota
 from kn_common.system import System

@@ -16,8 +16,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from automation import untrusted_json
 from automation.errors import InvalidEvent
+from automation.events import untrusted_json
 from automation.events.field_readers import format_value
 from automation.events.model import FunctionId
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate

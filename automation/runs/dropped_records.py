@@ -7,8 +7,8 @@ import datetime
 from itertools import islice
 from typing import Final
 
+from automation.concurrency.listings import MAX_SCANNED, tenant_prefixes
 from automation.events.model import FunctionId
-from automation.listings import MAX_SCANNED, tenant_prefixes
 from automation.ports import ObjectStore
 from automation.runs.record import reverse_timestamp
 from automation.runs.store import Query

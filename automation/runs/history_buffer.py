@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import Final
 
-from automation import untrusted_json
 from automation.concurrency.threads import FairSemaphore
+from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of

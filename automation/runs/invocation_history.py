@@ -21,12 +21,12 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
+from automation.concurrency.listings import Scan, TimeIndex
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
 from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
-from automation.listings import Scan, TimeIndex
 from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of, sends_records
 from automation.ports import ObjectStore
 from automation.runs import record

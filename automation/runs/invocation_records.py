@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from automation import untrusted_json
+from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.logs.lines import (
     HANDLED,

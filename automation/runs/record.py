@@ -24,11 +24,10 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Self
 
-from automation import untrusted_json
 from automation.api_types.runs import LogLineJson, RunDetailsJson, RunEventJson, RunExtrasJson, RunJson
-from automation.events import model
+from automation.concurrency.listings import TimeIndex
+from automation.events import model, untrusted_json
 from automation.events.model import FunctionId
-from automation.listings import TimeIndex
 from automation.logs import lines
 from automation.runs.stack_frames import Frame, user_frames
 from components.manifests.broker import RETRIES, RETRY_SECONDS

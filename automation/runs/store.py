@@ -10,12 +10,12 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
+from automation.concurrency.listings import MAX_SCANNED, Scan, read_names
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
-from automation.listings import MAX_SCANNED, Scan, read_names
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.failure_samples import MAX_EVENT_BYTES

@@ -1,1 +1,1 @@
-"""The secrets of functions: their values, their owners, and the record of a change."""
+"""The secrets of functions, with their owners and changes, and the API tokens that users create."""

@@ -1,1 +1,1 @@
-"""Stages of a tenant: listing and deleting them, and the expiry of temporary ones."""
+"""Stages of a tenant: listing and deleting them. `quotas.stage_expiries` records when they expire."""

@@ -9,8 +9,8 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import Phase
 from automation.ports import ObjectStore
+from automation.quotas.stage_expiries import Expiries
 from automation.secrets.function_secrets import list_indexed
-from automation.stage_expiries import Expiries
 from components import stages
 
 

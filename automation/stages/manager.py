@@ -28,7 +28,7 @@ from automation.events.model import (
 from automation.events.types import TYPE_PREFIX
 from automation.invocations import delayed_events
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
-from automation.stage_expiries import Expiry
+from automation.quotas.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
 from components import naming
 

@@ -1,1 +1,1 @@
-"""Reads what is not in a function's record: its live status and its backlog."""
+"""Reads what is not in a function's record: its live status and backlog, and its tenant's usage."""

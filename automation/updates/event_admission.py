@@ -29,8 +29,8 @@ from automation.events.model import (
 )
 from automation.functions import admission
 from automation.functions.state import FunctionState
+from automation.quotas.stage_expiries import Expiry
 from automation.settings import AutomationSettings
-from automation.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
 from components import stages
 

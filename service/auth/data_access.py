@@ -16,10 +16,10 @@ from automation.api_types.runs import RunJson
 from automation.api_types.status import ConditionJson
 from automation.dead_letters.redaction import find_function, has_event_data, redact_dead_letter, redact_group
 from automation.events.model import FunctionId
-from automation.function_lookups import FunctionLookups
 from automation.functions.conditions import Condition, Reason
 from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
+from automation.invocations.function_lookups import FunctionLookups
 from automation.logs.event_logs import CorrelatedLine, CorrelatedLines, CorrelatedLogs
 from automation.logs.lines import PodLine, correlated
 from automation.runs.record import Run

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.events.model import Sender
-from automation.stored_tokens import StoredToken
+from automation.secrets.stored_tokens import StoredToken
 from components import stages
 from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, RIGHTS, TOKENS
 from service.http.errors import AccessDenied

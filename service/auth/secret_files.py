@@ -7,7 +7,7 @@ from typing import Generic, TypeVar
 
 from components.settings.fields import BadLine
 from kn_common import textfiles
-from service.logs import fields
+from service.observability.logs import fields
 
 T = TypeVar("T")
 

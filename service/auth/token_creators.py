@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from automation.stored_tokens import StoredToken
+from automation.secrets.stored_tokens import StoredToken
 from components import stages
 from components.settings.token_rules import TokenLine, digest_of
 from service.auth.holders import Holder

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from automation.stored_tokens import StoredToken, StoredTokens
+from automation.secrets.stored_tokens import StoredToken, StoredTokens
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
 from service.auth.holders import Holder
 from service.auth.secret_files import SecretLines

@@ -26,7 +26,7 @@ from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
-from automation.function_lookups import FunctionLookups
+from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.start_events import start_event_id
 from automation.runs.record import CALL, Run
@@ -40,7 +40,7 @@ from service.auth.tokens import Holder
 from service.http.errors import AccessDenied, NotFound, StateConflict
 from service.http.request_body import read_body
 from service.http.responses import JSONResponse
-from service.logs import fields
+from service.observability.logs import fields
 from service.routes.routing import Endpoint
 
 PATHS: Final = {

@@ -15,9 +15,9 @@ from automation.builds.queries import BuildQueries
 from automation.builds.queue import BuildQueueReader
 from automation.builds.uploads import CodeArchive
 from automation.errors import PlatformError
-from automation.function_lookups import FunctionLookups
 from automation.functions.conditions import Condition
 from automation.invocations.custom_events import CustomEventRouter
+from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.statistics import InvocationStatistics
 from automation.invocations.subscribers import Subscribers
 from automation.status.live_status import LiveStatus

@@ -11,7 +11,7 @@ from automation.consumer.config import DEAD_LETTERED, DELIVERED, DROPPED
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
-from service.servers.middleware import RequestMetrics
+from service.observability.request_metrics import RequestMetrics
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
 """Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""

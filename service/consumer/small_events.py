@@ -21,7 +21,8 @@ from service.events.sent_events import parse_sent_event
 from service.http.errors import error_response
 from service.http.request_context import TRACE_HEADER, create_request_context
 from service.http.throttle import REJECTION_PAUSE_SECONDS
-from service.servers.middleware import SECURITY_HEADERS, RequestMetrics
+from service.observability.request_metrics import RequestMetrics
+from service.servers.middleware import SECURITY_HEADERS
 
 _BODY_SECONDS: Final = 0.1
 """A small body follows its headers immediately. The application waits for a slower one."""

@@ -35,11 +35,12 @@ from service.auth.tokens import Tokens
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings
 from service.http.request_body import ByteBudget
-from service.logs import fields
+from service.observability.logs import fields
+from service.observability.request_metrics import RequestMetrics
 from service.route_policy import DEAD_LETTER_ROUTES
 from service.routes.routing import Endpoint, build_routes
 from service.servers.health import Health
-from service.servers.middleware import RequestMetrics, create_application
+from service.servers.middleware import create_application
 
 AGE_BUCKETS: Final = (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600, 7 * 24 * 3600)
 """Histogram buckets in seconds. They go up to a week, after which dead letters expire."""

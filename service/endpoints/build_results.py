@@ -30,7 +30,7 @@ from service.http.client_address import client_address
 from service.http.errors import AccessDenied
 from service.http.rate_limits import Bucket, Rate, touch
 from service.http.request_context import RequestContext, create_request_context
-from service.logs import fields
+from service.observability.logs import fields
 from service.routes.routing import Endpoint
 
 _ATTEMPT_RATE: Final = Rate(1, 20)

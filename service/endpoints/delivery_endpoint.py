@@ -18,7 +18,7 @@ from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
-from automation.function_lookups import FunctionLookups
+from automation.invocations.function_lookups import FunctionLookups
 from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.manifests.function import TIMEOUT_MARGIN

@@ -28,10 +28,10 @@ from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.types import TYPE_PREFIX
-from automation.function_lookups import FunctionLookups
 from automation.invocations import routing_decisions
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.durable_starts import to_invocation
+from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.invoker import Invoker
 from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.invocations.start_events import TraceContext
@@ -45,7 +45,7 @@ from service.http.client_address import client_address
 from service.http.cloudevents import STRUCTURED_HEADERS
 from service.http.errors import AccessDenied, MethodNotAllowed
 from service.http.request_body import linger, too_large_error
-from service.logs import fields
+from service.observability.logs import fields
 from service.rest.parameters import function_from_path
 from service.route_policy import BROKER_ONLY, Port
 from service.routes.authorization import INVOKE_PERMISSION, EventAuthenticator

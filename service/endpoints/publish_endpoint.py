@@ -10,9 +10,9 @@ from starlette.responses import Response
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import act_as
 from automation.events.size_limits import MAX_EVENT_BYTES
-from automation.function_lookups import FunctionLookups
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_events import check_event, parsing_cost
+from automation.invocations.function_lookups import FunctionLookups
 from automation.runs.pods import Peer
 from components.event_paths import PUBLISH_PATH
 from service.dependencies import ServiceDependencies

@@ -47,7 +47,7 @@ from service.http.cloudevents import (
 from service.http.errors import StillProcessing, error_body
 from service.http.rate_limits import RateLimited, RateLimits
 from service.http.request_context import RequestContext
-from service.logs import current_request, fields, level_of
+from service.observability.logs import current_request, fields, level_of
 from service.observability.metrics import Metrics
 from service.routes.authorization import authorize_event
 

@@ -4,7 +4,7 @@ import json
 import math
 from typing import Any, Final, NoReturn
 
-from automation.untrusted_json import is_deeper_than
+from automation.events.untrusted_json import is_deeper_than
 
 MAX_DEPTH: Final = 64
 """Maximum nesting depth of objects and lists.

@@ -1,1 +1,1 @@
-"""The control plane's own metrics and traces."""
+"""The servers' own logs, metrics and traces."""

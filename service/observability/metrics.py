@@ -33,7 +33,7 @@ from service.http.cloudevents import Mode
 from service.http.errors import UnexpectedError
 from service.http.rate_limits import LIMITS, RateLimited
 from service.observability.collectors import MAX_SERIES, EventKey, FailingEvents
-from service.servers.middleware import RequestMetrics
+from service.observability.request_metrics import RequestMetrics
 
 EVENT_BUCKETS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 3, 5, 10, 15, 30)
 """Histogram buckets in seconds. SLOs and alerts use 3, 5, 10 and 15."""

@@ -13,7 +13,6 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import untrusted_json
 from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
 from automation.concurrency import large_payloads
 from automation.dead_letters import display
@@ -27,6 +26,7 @@ from automation.durable.compatibility import (
 from automation.durable.operations import RequestRejected
 from automation.durable.runs import DurableRuns
 from automation.errors import InvalidEvent, PlatformError
+from automation.events import untrusted_json
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import Invocation
 from automation.events.string_formats import Syntax

@@ -10,9 +10,9 @@ from automation.events.field_readers import parse_time
 from automation.events.function_ids import NAME
 from automation.events.string_formats import Syntax
 from automation.metering.report import UsageReports
+from automation.secrets.stored_tokens import StoredTokens
 from automation.settings import AutomationSettings
-from automation.stored_tokens import StoredTokens
-from automation.tenant_usage import TenantUsage
+from automation.status.tenant_usage import TenantUsage
 from components import stages
 from components.settings.tenant_quotas import Quota
 from service.auth.tenant_scope import select_tenant

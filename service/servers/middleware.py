@@ -6,19 +6,15 @@ It wraps the whole ASGI application, and is the only place that catches all exce
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack
-from itertools import product
-from typing import Final, TypeVar
+from typing import Final
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
-from prometheus_client.exposition import choose_encoder
 from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
-from starlette.requests import ClientDisconnect, Request
-from starlette.responses import Response
+from starlette.requests import ClientDisconnect
 from starlette.routing import Route
 from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
@@ -29,16 +25,12 @@ from automation.events.trace_context import CORRELATION_HEADER
 from service.http.errors import ShuttingDown, UnexpectedError, error_response, raise_routing_error
 from service.http.request_body import has_body, linger
 from service.http.request_context import TRACE_HEADER, RequestContext, create_request_context
-from service.logs import current_request, fields, level_of
+from service.observability.logs import current_request, fields, level_of
+from service.observability.request_metrics import RequestMetrics
 from service.servers.health import Health
-
-REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-"""Histogram buckets in seconds. They are finest around 100 ms, which is the SLO for a reply."""
 
 METHODS: Final = frozenset(("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"))
 """Values of the label `method`; any other method is `other`."""
-
-_Metric = TypeVar("_Metric", Counter, Histogram)
 
 
 CLIENT_GONE: Final = 499
@@ -55,63 +47,6 @@ SECURITY_HEADERS: Final = (
 """Default headers for every response. A response can override them."""
 
 logger = logging.getLogger(__name__)
-
-
-class RequestMetrics:
-    """Process, request and error metrics, in a registry to which each server adds its own.
-
-    Each metric lists the label values whose series are initialized at startup. A series that first appeared
-    with an error would have a rate of zero.
-    """
-
-    def __init__(self, errors: Iterable[str] = ()) -> None:
-        self.registry = CollectorRegistry()
-        ProcessCollector(registry=self.registry)
-        self.requests = self._counter("http_requests_total", "HTTP requests.", method=(), path=(), status=())
-        self.request_seconds = self._histogram(
-            "http_request_duration_seconds",
-            "Duration of HTTP requests.",
-            REQUEST_BUCKETS,
-            method=(),
-            path=(),
-        )
-        """Excludes long-lived responses, which have `untimed` in their scope."""
-        self.errors = self._counter(
-            "errors_total", "HTTP requests that returned an error.", error_type=errors
-        )
-
-    def render(self, accept: str, registry: CollectorRegistry | None = None) -> tuple[bytes, str]:
-        """Return the metrics and their content type, in the format that an Accept header asks for."""
-        encode, content_type = choose_encoder(accept)
-        return encode(registry or self.registry), content_type
-
-    async def scrape(self, request: Request, registry: CollectorRegistry | None = None) -> Response:
-        """Respond to a Prometheus scrape."""
-        body, content_type = self.render(request.headers.get("accept", ""), registry)
-        return Response(body, headers={"content-type": content_type})
-
-    def watch(self, name: str, text: str, read: Callable[[], float]) -> None:
-        """Add a gauge that is read at each scrape."""
-        self._gauge(name, text).set_function(read)
-
-    def _counter(self, name: str, text: str, **labels: Iterable[str]) -> Counter:
-        return _initialize_series(Counter(name, text, labels, registry=self.registry), labels)
-
-    def _histogram(
-        self, name: str, text: str, buckets: Sequence[float], **labels: Iterable[str]
-    ) -> Histogram:
-        return _initialize_series(
-            Histogram(name, text, labels, buckets=buckets, registry=self.registry), labels
-        )
-
-    def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
-        return Gauge(name, text, labels, registry=self.registry)
-
-
-def _initialize_series(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> _Metric:
-    for values in product(*labels.values()) if labels else ():
-        metric.labels(*values)
-    return metric
 
 
 class ErrorMiddleware:

@@ -23,10 +23,11 @@ from uvicorn.config import STARTUP_FAILURE
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import FairExecutor
 from components.manifests.server_variables import TlsSettings
-from service import VERSION, logs
+from service import VERSION
 from service.config.http_settings import HttpSettings, ProgramSettings
 from service.config.variables import SettingsError
-from service.logs import fields
+from service.observability import logs
+from service.observability.logs import fields
 from service.servers.connections import HEAD_SECONDS, BrokerConnection, Connection
 from service.servers.health import Health
 

@@ -8,9 +8,9 @@ import pytest
 from automation.builds import archive, entries
 from automation.builds.queries import BuildQueries
 from automation.builds.queries import Query as BuildQuery
+from automation.concurrency.listings import MAX_SCANNED
 from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId
-from automation.listings import MAX_SCANNED
 from automation.provenance import chain as provenance_chain
 from automation.provenance import store as provenance_store
 from automation.runs.dropped_records import DroppedRecords

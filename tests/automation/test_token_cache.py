@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.stored_tokens import CACHE_SECONDS, StoredTokens, parse_tokens
+from automation.secrets.stored_tokens import CACHE_SECONDS, StoredTokens, parse_tokens
 
 pytestmark = pytest.mark.virtual_clock
 

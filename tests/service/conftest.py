@@ -15,8 +15,8 @@ from automation.invocations.process_exits import ProcessExits
 from automation.updates.event_queues import Stats
 from components.manifests.server_variables import SignatureSettings
 from kn_lambda.main import main
-from service import logs
 from service.app import create_app
+from service.observability import logs
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_helpers import browser_of, signed_in
 from tests.service.dead_letter_helpers import running_dead_letter_service

@@ -10,11 +10,11 @@ from pathlib import Path
 from unittest.mock import Mock
 
 from automation.events.model import Reply
-from service import logs
 from service.app import create_app
 from service.config.http_settings import read_http
 from service.config.variables import Variables
 from service.http import request_body
+from service.observability import logs
 from service.servers import server
 from tests.service.clients import settings_of_app
 

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from automation import stored_tokens
+from automation.secrets import stored_tokens
 from components.settings.token_rules import digest_of
 from service.auth.sessions import COOKIE
 from service.auth.sign_in_links import create_link

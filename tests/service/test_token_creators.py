@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from automation import stored_tokens
 from automation.events.model import FunctionId
 from automation.outbox.audit_log import AuditLog
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
+from automation.secrets import stored_tokens
 from automation.secrets.secret_changes import SecretChange, Status
 from components.settings import token_rules
 from service.auth.token_creators import Creators, holder_of_line
