@@ -428,11 +428,6 @@ def tag_suffix(meta: EventMeta) -> str:
     return naming.digest(meta.source, meta.id)
 
 
-# Spans trace an event through its queue, decisions and commands. The service records them.
-#
-# A W3C `traceparent` (https://www.w3.org/TR/trace-context/) in events and builds connects the spans of a
-# trace. A span that starts inside another span on the same thread is its child.
-
 Attributes = Mapping[str, str | int]
 """Span attributes, named by OpenTelemetry's semantic conventions where possible."""
 
@@ -453,7 +448,12 @@ NULL_SPAN: Final = contextlib.nullcontext(Span())
 
 
 class Tracer:
-    """A no-op tracer. Subclasses must be thread-safe, never raise, and never wait for a collector."""
+    """Traces an event through its queue, decisions and commands. This base class records nothing.
+
+    A W3C `traceparent` (https://www.w3.org/TR/trace-context/) in events and builds connects the spans of a
+    trace. A span that starts inside another span on the same thread is its child. Subclasses must be
+    thread-safe, never raise, and never wait for a collector.
+    """
 
     def span(
         self,

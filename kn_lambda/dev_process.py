@@ -43,14 +43,15 @@ from automation.source import (
     python,
     web_builds,
 )
+from automation.source.aws_lambda_code import reads_payload_format_1
 from automation.source.code import Code, in_memory
 from automation.source.dockerfile_parts import Toolchain
 from automation.source.entry_points import AmbiguousEntryPoint
 from automation.source.go import GO_FOLDER, GO_MAIN
 from automation.source.go_files import HandlerLocation, locate_handler
-from automation.source.handler_analysis import reads_payload_format_1
-from automation.source.handler_files import SCRIPTS, InvalidManifest
+from automation.source.handler_files import SCRIPTS
 from automation.source.legacy_events import reads_envelope
+from automation.source.manifest_files import InvalidManifest
 from automation.source.start_commands import apply_command
 from components.manifests.function import COMMAND_PREFIX, OWN_SERVER, WEB, health_path
 from components.manifests.function_variables import RESERVED

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Final
 
-from automation.source.archives import without_ignored
 from automation.source.code import in_memory
+from automation.source.ignored_files import without_ignored
 from kn_lambda.errors import CommandError
 from kn_lambda.gitignore import MODULES
 

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.source.go_files import imports_of, module_path
-from automation.source.handler_files import InvalidManifest, is_support_file
+from automation.source.handler_files import is_support_file
+from automation.source.manifest_files import InvalidManifest
 from automation.source.typescript import IMPORT, TYPE_IMPORT
 from kn_common import textfiles
 from kn_common.textfiles import json_comments

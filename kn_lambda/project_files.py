@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
 from automation.source.handler_files import is_support_file, package_main
+from automation.source.ignored_files import select_source_files
 from automation.source.limits import parent_folders
 from automation.source.nodejs_build_scripts import build_script_name
 from kn_lambda import function_folders, gitignore

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.functions import FunctionJson
-from automation.source.handler_files import InvalidManifest
+from automation.source.manifest_files import InvalidManifest
 from automation.source.nodejs_project import reject_plaintext_secrets
 from components.manifests.function import WEB
 from kn_lambda import deployed_code, durable_functions, git

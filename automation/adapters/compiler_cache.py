@@ -27,8 +27,8 @@ from isal import isal_zlib
 from automation.adapters.registry_client import ImageName, Repository
 from automation.adapters.registry_credentials import create_repository_client
 from automation.errors import DependencyUnavailable
-from automation.source import go
-from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
+from automation.source import go_compilation
+from automation.source.go_compilation import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
 from automation.source.image_layers import MAX_REUSE_AGE, CompileError, Layer, LayerWriter, NotReplaceable
 from kn_common.job_variables import BUILDER_OUTPUT
 
@@ -111,7 +111,7 @@ def compile_context(context: Path, folder: Path, tools: Mapping[str, str]) -> Pa
     try:
         with tarfile.open(context) as archive:
             archive.extractall(files, filter="data")
-        steps = go.parse_compilation((files / "Dockerfile").read_text())
+        steps = go_compilation.parse_compilation((files / "Dockerfile").read_text())
         if steps is None:
             raise NotReplaceable("the build has steps other than compilation")
         for source, target in steps.copies:

@@ -26,8 +26,8 @@ from automation.adapters.s3_errors import error_text, translate_errors
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.ports import ByteStream, ObjectLocation
 from automation.settings import AutomationSettings
-from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
+from automation.source.ignored_files import select_source_files
 from automation.source.languages import object_name
 from components import naming, stages
 from kn_common.aws_sessions import create_session

@@ -26,8 +26,8 @@ from automation.settings import AutomationSettings
 from automation.source import (
     language_versions,
 )
-from automation.source.handler_files import read_package_json, read_text
 from automation.source.languages import GO, NODEJS, PYTHON, DetectedHandler, Language
+from automation.source.manifest_files import read_package_json, read_text
 
 _SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
 """Matches a single version in the format of version managers."""
@@ -192,7 +192,7 @@ def _parse_toml(code: Mapping[str, bytes], path: PurePosixPath) -> dict[str, Any
     try:
         return tomllib.loads(read_text(code, str(path)))
     except tomllib.TOMLDecodeError:
-        return {}  # `source.python` reports the error if the build uses this file
+        return {}  # `python_dependencies` reports the error if the build uses this file
 
 
 def _string_at(document: Any, *keys: str) -> str:

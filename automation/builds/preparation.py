@@ -19,14 +19,14 @@ from automation.ports import NULL_REGISTRY, ImageRegistry, ObjectLocation, Sourc
 from automation.settings import AutomationSettings
 from automation.source import (
     archives,
+    aws_lambda_code,
     build_context,
     existing_functions,
-    handler_analysis,
     handler_signatures,
     languages,
     legacy_events,
     monorepos,
-    python,
+    python_dependencies,
     web_builds,
 )
 from automation.source.code import Code, in_memory
@@ -104,8 +104,8 @@ def prepare(
             cleanup.callback(context.archive.close)
             handler_signatures.validate_signature(code, detected.entry, context.handler)
             reads_envelope = legacy_events.reads_envelope(code, detected.entry, context.handler)
-            is_aws_lambda = handler_analysis.is_aws_lambda_code(code, detected.entry, context.handler)
-            reads_format_1 = handler_analysis.reads_payload_format_1(code, detected.entry, context.handler)
+            is_aws_lambda = aws_lambda_code.is_aws_lambda_code(code, detected.entry, context.handler)
+            reads_format_1 = aws_lambda_code.reads_payload_format_1(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
             resolved_event = replace(event, runtime=tools.runtime or None)
             notes = [
@@ -153,7 +153,9 @@ def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: st
     """Yield warnings for the sender. `requested` is a requested version that is not supported."""
     if requested and requested != runtime:
         yield f"{requested} is no longer supported; using {runtime or 'the platform default'} instead"
-    if detected.language is languages.PYTHON and (ignored_file := python.find_ignored_requirements(code)):
+    if detected.language is languages.PYTHON and (
+        ignored_file := python_dependencies.find_ignored_requirements(code)
+    ):
         yield (
             f"the packages in {ignored_file} are not installed: add a requirements.txt with the line `-r "
             f"{ignored_file}`"

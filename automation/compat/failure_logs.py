@@ -5,15 +5,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.logs.lines import (
-    NOT_HANDLED,
-    PodLine,
-    RecentLines,
-    invocation_end_record,
-    json_record,
-    request_of,
-    timestamp_of,
-)
+from automation.logs.invocation_lines import NOT_HANDLED, RecentLines, invocation_end_record
+from automation.logs.lines import PodLine, json_record, request_of, timestamp_of
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
 from automation.periodic.periodic_tasks import Isolated
 from automation.runs.failure_samples import MAX_CHARACTERS, sample_failures

@@ -14,7 +14,8 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.logs.lines import SECOND, PodLine, correlated
+from automation.logs.invocation_lines import correlated
+from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import (
     PodLogs,
     PodReader,

@@ -1,20 +1,16 @@
-"""Parses function log lines for display, and assigns them to invocations."""
+"""Parses a function's log line: its message for display, its JSON record, its time and its progress."""
 
 import contextlib
 import datetime
 import json
 import re
-from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from automation.api_types.runs import JobProgressJson
 from automation.events import untrusted_json
 from automation.functions import texts, time_texts
-
-# Formats a line for the CLI, the console and runs.
 
 _HANDLED: Final = "the event was handled"
 _NOT_HANDLED: Final = "the event was not handled"
@@ -113,7 +109,7 @@ def _describe_invocation(record: Mapping[str, Any]) -> str:
     name = _UUID.sub(r"\1", name)[:_NAME_CHARACTERS]
     subject = f"{texts.invocation_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
     ms: Any = invocation.get("duration_ms") if isinstance(invocation, dict) else None
-    duration = time_texts.format_duration(ms / 1000) if _is_duration(ms) else ""
+    duration = time_texts.format_duration(ms / 1000) if is_duration(ms) else ""
     outcome = "succeeded"
     if request := request_of(record):
         subject, outcome = request, f"returned {record['http'].get('status')}"
@@ -148,104 +144,11 @@ class PodLine(NamedTuple):
     text: str
 
 
-# Finds the lines of individual invocations in a pod's log.
-#
-# The runtimes write lines with their invocation's IDs, and end each invocation with such a line. What a
-# handler prints has no IDs, so it belongs to the invocations that were running at the time.
-
-MAX_LINES: Final = 100
-"""Maximum number of lines per invocation. The last ones are kept."""
-
-HANDLED: Final = '"the event was handled"'
-NOT_HANDLED: Final = '"the event was not handled"'
-"""Substrings of the lines with which the runtimes end invocations."""
-
 _MAX_DURATION_MS: Final = 10**9
 _YEARS: Final = range(1971, 2200)
 """The years that date arithmetic and index keys support."""
 _MAX_CLOCK_SKEW: Final = datetime.timedelta(minutes=1)
 """How far the timestamp in a line's JSON may be ahead of the line's own timestamp."""
-_MAX_RECENT_LINES: Final = 1000
-"""Number of a pod's recent lines that are searched for an invocation's lines."""
-_WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
-"""How long after its timestamp a runtime may write the line of a successful invocation."""
-
-
-class _RecentLine:
-    """A line that is parsed at most once, however many invocations overlap it."""
-
-    def __init__(self, line: PodLine) -> None:
-        self.line = line
-
-    @cached_property
-    def origin(self) -> tuple[datetime.datetime, object]:
-        """Its time, and the ID of its invocation or None."""
-        record = json_record(self.line.text)
-        return timestamp_of(self.line, record), _invocation_fields(record).get("id")
-
-
-class RecentLines:
-    """The latest lines of one pod."""
-
-    def __init__(self) -> None:
-        self._lines: deque[_RecentLine] = deque(maxlen=_MAX_RECENT_LINES)
-
-    def append(self, line: PodLine) -> None:
-        """Add a line."""
-        self._lines.append(_RecentLine(line))
-
-    def of_invocation(
-        self, end: PodLine, record: Mapping[str, Any], max_lines: int = MAX_LINES
-    ) -> list[PodLine]:
-        """Return the last lines, in order, of the invocation that the line `end` finishes."""
-        invocation_id, duration_ms = (
-            str(_invocation_fields(record).get("id", "")),
-            _invocation_fields(record).get("duration_ms") or 0,
-        )
-        earliest = timestamp_of(end, record) - datetime.timedelta(milliseconds=duration_ms) - _WRITE_DELAY
-        lines = list[PodLine]()
-        for recent in reversed(self._lines):
-            logged_at, owner = recent.origin
-            if logged_at < earliest or len(lines) == max_lines:
-                break
-            if owner is None or owner == invocation_id:
-                lines.append(recent.line)
-        return lines[::-1]
-
-
-class EventLines:
-    """Collects one pod's lines for the invocations of one event."""
-
-    def __init__(self, source: str, id: str) -> None:
-        self._event = source, id
-        self._recent = RecentLines()
-
-    def feed(self, line: PodLine) -> list[PodLine]:
-        """Add the next line. If it ends an invocation of the event, return that invocation's lines."""
-        record, lines = invocation_end_record(line), list[PodLine]()
-        if record and (record["cloudevent"].get("source"), record["cloudevent"].get("id")) == self._event:
-            lines = [*self._recent.of_invocation(line, record, _MAX_RECENT_LINES), line]
-        self._recent.append(line)
-        return lines
-
-
-def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLine]:
-    """Return the lines that name a correlation ID, and those of the invocations that have it.
-
-    Each pod's lines must be given in order. The result is sorted by time.
-    """
-    pattern = re.compile(rf"(?<![\w-]){re.escape(correlation_id)}(?![\w-])")
-    pods = defaultdict[str, RecentLines](RecentLines)
-    matches = dict[PodLine, None]()
-    for line in lines:
-        recent = pods[line.pod]
-        if pattern.search(line.text):
-            record = json_record(line.text)
-            if _is_duration(_invocation_fields(record).get("duration_ms")):
-                matches |= dict.fromkeys(recent.of_invocation(line, record))
-            matches[line] = None
-        recent.append(line)
-    return sorted(matches, key=lambda line: (line.at, line.pod))
 
 
 def json_record(text: str) -> Mapping[str, Any]:
@@ -253,26 +156,9 @@ def json_record(text: str) -> Mapping[str, Any]:
     return split_line(text)[1] or {}
 
 
-def invocation_end_record(line: PodLine) -> Mapping[str, Any] | None:
-    """Return a line's record if it ends an invocation. Functions can forge such lines."""
-    if NOT_HANDLED not in line.text and HANDLED not in line.text:
-        return None
-    record = json_record(line.text)
-    duration_ms = _invocation_fields(record).get("duration_ms") or 0
-    sections = (record.get("cloudevent"), record.get("invocation") or {})
-    is_from_runtime = record.get("logger") == "wrapper" and all(
-        isinstance(section, dict) for section in sections
-    )
-    return record if is_from_runtime and _is_duration(duration_ms) else None
-
-
-def _is_duration(value: object) -> bool:
+def is_duration(value: object) -> bool:
+    """Return whether a value is a plausible duration in milliseconds."""
     return isinstance(value, int | float) and 0 <= value < _MAX_DURATION_MS
-
-
-def _invocation_fields(record: Mapping[str, Any]) -> Mapping[str, Any]:
-    invocation = record.get("invocation")
-    return invocation if isinstance(invocation, dict) else {}
 
 
 def timestamp_of(line: PodLine, record: Mapping[str, Any]) -> datetime.datetime:
@@ -288,11 +174,8 @@ def timestamp_of(line: PodLine, record: Mapping[str, Any]) -> datetime.datetime:
     return written
 
 
-# Finds a function's progress in its log: the latest structured line with a `progress` field.
-
-
 def progress(lines: Iterable[PodLine]) -> JobProgressJson | None:
-    """Return the value, message and time of the latest progress report, or None."""
+    """Return the value, message and time of the latest structured line with a `progress` field, or None."""
     for line in sorted(lines, key=lambda line: line.at, reverse=True):
         record = json_record(line.text) if '"progress"' in line.text else {}
         if "message" in record and isinstance(value := record.get("progress"), int | float | str):

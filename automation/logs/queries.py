@@ -14,7 +14,8 @@ from automation.concurrency.requesters import requester
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
-from automation.logs.lines import SECOND, EventLines, PodLine
+from automation.logs.invocation_lines import EventLines
+from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import (
     PodLogs,
     PodReader,

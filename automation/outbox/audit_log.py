@@ -18,7 +18,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.events.types import TYPE_PREFIX
-from automation.outbox import cloudevents
+from automation.outbox import cloudevents, lifecycle_data
 from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
@@ -134,7 +134,7 @@ class AuditLog:
             "user": entry.user,
             "reason": entry.reason,
             "details": {**entry.details, "status": status},
-            "timestamp": cloudevents.timestamp(now),
+            "timestamp": lifecycle_data.timestamp(now),
         }
         event = OutboxEvent(
             id=key.rpartition("/")[2],

@@ -17,8 +17,9 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionEvent
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.functions.state import FunctionState
-from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
+from automation.outbox.derived_events import OutboxConfig, outbox_events
 from automation.outbox.sinks import MAX_DELAY_SECONDS, GuardedSink, Sinks, retry_delay
+from automation.outbox.state_changes import StateChange
 from kn_common.system import REAL, System, Thread
 
 _LOG: Final = logging.getLogger(__name__)

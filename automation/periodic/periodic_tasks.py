@@ -186,9 +186,6 @@ class PeriodicTasks:
                 await task
 
 
-# Isolates an error with one object from the other objects of a run.
-
-
 class Isolated:
     """Logs and suppresses an error with one object, so that the run continues and the next one retries.
 

@@ -14,14 +14,8 @@ from typing import Any, Final
 
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
-from automation.logs.lines import (
-    HANDLED,
-    NOT_HANDLED,
-    PodLine,
-    invocation_end_record,
-    request_of,
-    timestamp_of,
-)
+from automation.logs.invocation_lines import HANDLED, NOT_HANDLED, invocation_end_record
+from automation.logs.lines import PodLine, request_of, timestamp_of
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
 from components import naming
 from components.manifests.invocation_history import HistorySettings

@@ -23,12 +23,13 @@ from isal import isal_zlib
 from automation.errors import DependencyUnavailable
 from automation.source import (
     go,
-    handler_files,
     image_layers,
     languages,
+    manifest_files,
     monorepos,
     nodejs,
     python,
+    python_dependencies,
     web_builds,
 )
 from automation.source.code import CHUNK_BYTES, Code
@@ -110,7 +111,7 @@ def assemble(
         code = code.with_file(GO.manifest, go.GO_MOD)
     try:
         handler, generated = _generated_files(code, runtime.tools, detected, folder)
-    except handler_files.InvalidManifest as error:
+    except manifest_files.InvalidManifest as error:
         raise invalid_source_error([str(error)]) from error
     dockerfile = web_builds.extend_dockerfile(
         generated["Dockerfile"].decode(), monorepos.files_under(code, folder), detected.web, folder
@@ -159,7 +160,7 @@ def _generated_files(
     """Return the handler's name and the generated files: a Dockerfile, and Go's `func main`."""
     entry, code = detected.entry, monorepos.files_under(repository, folder)
     if not HANDLER.fullmatch(entry):
-        raise handler_files.InvalidManifest(
+        raise manifest_files.InvalidManifest(
             f"the name of the handler file {entry} may contain only letters, digits, '.', '-' and '_'; "
             f"rename it to {detected.language.entries[0]}"
         )
@@ -171,7 +172,7 @@ def _generated_files(
         return nodejs.generate_files(code, tools, entry, function_name, repository, folder, detected.web)
     if not folder:
         return python.generate_files(code, tools, entry, function_name)
-    project_root = monorepos.find_project_root(repository, folder, *python.MANIFESTS) or ""
+    project_root = monorepos.find_project_root(repository, folder, *python_dependencies.MANIFESTS) or ""
     project = monorepos.with_workspace_lock(
         monorepos.files_under(repository, project_root), repository, project_root
     )

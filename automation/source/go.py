@@ -8,7 +8,6 @@ effects.
 
 import posixpath
 import re
-import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
@@ -17,6 +16,12 @@ from typing import Final
 from automation.source import go_programs, language_versions
 from automation.source.code import Code
 from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
+from automation.source.go_compilation import (
+    BUILD_FOLDER,
+    COMPILER_ARCHIVES_FOLDER,
+    COMPILER_FOLDERS,
+    COMPLETION_MARKER,
+)
 from automation.source.go_files import (
     PACKAGE_CLAUSE,
     PACKAGE_PATH,
@@ -27,76 +32,12 @@ from automation.source.go_files import (
     module_path,
     read_directives,
 )
-from automation.source.handler_files import (
-    GO_NAMES,
-    GO_STRINGS_AND_COMMENTS,
-    InvalidManifest,
-    read_text,
-    resolve_reference,
-)
+from automation.source.handler_files import GO_NAMES, GO_STRINGS_AND_COMMENTS
 from automation.source.language_versions import with_version
 from automation.source.languages import GO
+from automation.source.manifest_files import InvalidManifest, read_text, resolve_reference
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
-
-# Extracts the compilation steps from a Dockerfile. A code change needs only these steps.
-
-BUILD_FOLDER: Final = "/build"
-"""Working directory of the compiler stage."""
-COMPILER_FOLDERS: Final = ("GOROOT", "GOCACHE", "GOMODCACHE")
-"""Go variables that name the directories of the compiler, the build cache and the module cache."""
-COMPILER_ARCHIVES_FOLDER: Final = "compiler"
-"""Folder in a build's output for archives of those directories. If it exists, they are archived."""
-COMPLETION_MARKER: Final = "whole"
-"""File in that folder that marks the archives as complete."""
-
-_COPY_CODE: Final = "COPY code ./code"
-_COPY_PROGRAM: Final = re.compile(rf"COPY --from=build {BUILD_FOLDER}/(\S+) \./\S+")
-_CACHE_WARMUP_SUFFIX: Final = " || true"
-"""Ends commands that precompile packages only to warm the layer cache."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Compilation:
-    """The steps of a Dockerfile that compile a program."""
-
-    below: tuple[str, ...]
-    """Instructions of the compiler's stage before the code is copied."""
-    image: tuple[str, ...]
-    """Instructions of the image's stage, without the program."""
-    copies: tuple[tuple[str, str], ...]
-    """Copy sources and their targets under `BUILD_FOLDER`, starting with the code."""
-    command: str
-    program: str
-    """Path of the program that the command produces, relative to `BUILD_FOLDER`."""
-
-    @property
-    def variables(self) -> Mapping[str, str]:
-        """Environment variables of the compiler."""
-        settings = (line.removeprefix("ENV ") for line in self.below if line.startswith("ENV "))
-        return dict(word.split("=", 1) for line in settings for word in shlex.split(line))
-
-
-def parse_compilation(dockerfile: str) -> Compilation | None:
-    """Return a Dockerfile's compilation steps, or None if it does anything else with the code."""
-    lines = dockerfile.splitlines()
-    stages = [number for number, line in enumerate(lines) if line.startswith("FROM ")]
-    if len(stages) != 2 or _COPY_CODE not in lines[: stages[1]]:
-        return None
-    code = lines.index(_COPY_CODE)
-    setup, (*copies, command), image = lines[:code], lines[code : stages[1]], lines[stages[1] :]
-    programs = [match[1] for line in image if (match := _COPY_PROGRAM.fullmatch(line))]
-    only_copied = all(line.startswith("COPY ") for line in copies) and command.startswith("RUN ")
-    if len(programs) != 1 or not only_copied:
-        return None
-    return Compilation(
-        below=tuple(line for line in setup if not line.endswith(_CACHE_WARMUP_SUFFIX)),
-        image=tuple(line for line in image if not _COPY_PROGRAM.fullmatch(line)),
-        copies=tuple((source, target) for _, source, target in map(str.split, copies)),
-        command=command.removeprefix("RUN "),
-        program=programs[0],
-    )
-
 
 GO_MOD: Final = f"module parser\n\ngo {GO.versions[0]}\n".encode()
 """Default go.mod, for a folder that needs only the standard library."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Final
 
-from automation.source.handler_files import InvalidManifest, read_text
+from automation.source.manifest_files import InvalidManifest, read_text
 
 GO_MODULE: Final = "knative-lambda/wrapper"
 """Module path of the Go wrapper. A function's module cannot use it."""

@@ -11,11 +11,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from automation.source import handler_analysis
+from automation.source import go_handlers
 from automation.source.code import Code
 from automation.source.go_files import PACKAGE_PATH
 from automation.source.go_packages import MainPackage, Packages
-from automation.source.handler_files import GO_NAMES, InvalidManifest, defines, sources
+from automation.source.handler_files import GO_NAMES, defines, sources
+from automation.source.manifest_files import InvalidManifest
 from automation.source.start_commands import web_command, web_command_origin
 from components.manifests.function import OWN_SERVER
 
@@ -80,7 +81,7 @@ def find_program(code: Code, named: str = "", entry: str = "") -> Program | None
     if own and function == MAIN:
         return _select(own, "it is the configured handler")
     has_function = bool(entry) and not own and _has_handler_function(code, entry)
-    if has_function and not handler_analysis.go_application(code, entry):
+    if has_function and not go_handlers.go_application(code, entry):
         return None
     if command := _read_command(code, packages, ""):
         reason = f"`{command.written}`, from {web_command_origin(code)}"

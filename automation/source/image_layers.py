@@ -16,7 +16,7 @@ from typing import IO, Any, Final, NamedTuple, cast
 
 from isal import isal_zlib
 
-from automation.source import go
+from automation.source import go_compilation
 
 CODE_FOLDERS: Final = {"COPY code ./code": "app/code", "COPY code ./": "app/code"}
 """Instructions that copy the code, with its folder in the image."""
@@ -128,7 +128,7 @@ def base_layers_hash(dockerfile: str, wrapper: Mapping[str, bytes], code: Mappin
     Return "" if another step follows the code, or if a code file could be misinterpreted in a layer.
     `wrapper` and `code` are the context's files in those folders.
     """
-    compilation = go.parse_compilation(dockerfile)
+    compilation = go_compilation.parse_compilation(dockerfile)
     lines = [*compilation.below, *compilation.image] if compilation else dockerfile.splitlines()
     copies = [number for number, line in enumerate(lines) if line in CODE_FOLDERS]
     if len(copies) != 1 or not (compilation or sum(line.startswith("FROM ") for line in lines) == 1):

@@ -15,6 +15,7 @@ from automation.source import (
     go_programs,
     handler_files,
     language_versions,
+    manifest_files,
     nodejs_build_scripts,
     typescript,
 )
@@ -217,7 +218,7 @@ def _detect_go_program(code: Code, named: str, entry: str = "") -> DetectedHandl
     """Return the Go program that serves requests, if there is one. Raises AmbiguousEntryPoint."""
     try:
         program = go_programs.find_program(code, named, entry)
-    except handler_files.InvalidManifest as error:
+    except manifest_files.InvalidManifest as error:
         raise AmbiguousEntryPoint(str(error)) from error
     if program is None:
         return None

@@ -19,16 +19,11 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from automation.errors import InvalidEvent
-from automation.source import python
+from automation.source import python_dependencies
 from automation.source.code import Code
-from automation.source.handler_files import (
-    SCRIPTS,
-    InvalidManifest,
-    is_support_file,
-    read_json,
-    resolve_reference,
-)
+from automation.source.handler_files import SCRIPTS, is_support_file
 from automation.source.languages import NODEJS, PYTHON, Language, UnknownLanguage, detect
+from automation.source.manifest_files import InvalidManifest, read_json, resolve_reference
 from automation.source.typescript import TYPE_IMPORT
 
 FOLDER_FILE: Final = ".funcfolder"
@@ -131,7 +126,7 @@ def check_local_packages(
     """
     references: Iterator[tuple[str, str]] = iter(())
     if language.name == PYTHON.name:
-        if not (folder and python.PROJECT in repository):
+        if not (folder and python_dependencies.PROJECT in repository):
             _check_workspace_root(code)
         references = python_local_paths(code)
     elif language.name == NODEJS.name:
@@ -160,18 +155,21 @@ def workspace_packages(code: Mapping[str, bytes]) -> list[str]:
 
 
 def _uv_settings(code: Mapping[str, bytes]) -> dict[str, Any]:
-    settings = python.read_toml(code, python.PROJECT).get("tool", {}).get("uv", {})
+    settings = python_dependencies.read_toml(code, python_dependencies.PROJECT).get("tool", {}).get("uv", {})
     return settings if isinstance(settings, dict) else {}
 
 
 def python_local_paths(code: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
     """Yield the relative paths of packages, each with the file that names it."""
-    files = python.detect_dependencies(code, "").files
-    if python.REQUIREMENTS in files:
-        matches = map(_REQUIREMENT.fullmatch, python.requirement_lines(code, python.REQUIREMENTS))
-        yield from ((python.REQUIREMENTS, match[1]) for match in matches if match)
-    for name in {python.PROJECT, "Pipfile"} & {*files}:
-        for source in python.package_sources(python.read_toml(code, name)):
+    files = python_dependencies.detect_dependencies(code, "").files
+    if python_dependencies.REQUIREMENTS in files:
+        matches = map(
+            _REQUIREMENT.fullmatch,
+            python_dependencies.requirement_lines(code, python_dependencies.REQUIREMENTS),
+        )
+        yield from ((python_dependencies.REQUIREMENTS, match[1]) for match in matches if match)
+    for name in {python_dependencies.PROJECT, "Pipfile"} & {*files}:
+        for source in python_dependencies.package_sources(python_dependencies.read_toml(code, name)):
             path = source.get("path")
             if isinstance(path, str) and not path.startswith("/") and not source.keys() & _CONDITIONS:
                 yield name, path

@@ -28,7 +28,8 @@ from automation.source import monorepos
 from automation.source.code import Code
 from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.entry_points import Application
-from automation.source.handler_files import TYPESCRIPT, InvalidManifest, read_package_json
+from automation.source.handler_files import TYPESCRIPT
+from automation.source.manifest_files import InvalidManifest, read_package_json
 from automation.source.nodejs_build_scripts import (
     build_script_name,
     imports_build_output,

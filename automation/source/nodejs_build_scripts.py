@@ -12,9 +12,9 @@ from automation.source.handler_files import (
     TYPESCRIPT,
     defines,
     package_main,
-    read_package_json,
     resolve_script,
 )
+from automation.source.manifest_files import read_package_json
 from automation.source.nodejs_project import DEPENDENCY_GROUPS, LOCKS
 from automation.source.typescript import IMPORT
 

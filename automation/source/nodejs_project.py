@@ -12,10 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from automation.source.handler_files import (
-    InvalidManifest,
-    read_json,
-)
+from automation.source.manifest_files import InvalidManifest, read_json
 
 LOCKS: Final = {
     "npm-shrinkwrap.json": "npm",

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from automation.source import nodejs_build_scripts
 from automation.source.code import Code
-from automation.source.handler_files import read_package_json
+from automation.source.manifest_files import read_package_json
 from components.manifests.function import COMMAND_PREFIX
 
 PROCFILE: Final = "Procfile"

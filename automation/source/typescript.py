@@ -12,11 +12,8 @@ from typing import Final
 
 from automation.source import language_versions
 from automation.source.code import Code, in_memory
-from automation.source.handler_files import (
-    TYPESCRIPT,
-    read_package_json,
-    resolve_script,
-)
+from automation.source.handler_files import TYPESCRIPT, resolve_script
+from automation.source.manifest_files import read_package_json
 
 COMPILER: Final = "esbuild@0.28.2"
 TYPESCRIPT_COMPILER: Final = "typescript@5.9.3"

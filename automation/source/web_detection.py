@@ -15,12 +15,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from automation.source import (
-    handler_analysis,
-    nodejs_build_scripts,
-    python_applications,
-    python_servers,
-)
+from automation.source import go_handlers, nodejs_build_scripts, python_applications, python_servers
 from automation.source.code import Code
 from automation.source.entry_points import (
     MAIN,
@@ -146,7 +141,7 @@ class Detector:
                 return None
             return self._python_object(entry, name + "()" * bool(found and found.is_factory))
         if entry.endswith(".go"):
-            is_application = bool(handler_analysis.go_application(self._code, entry, name))
+            is_application = bool(go_handlers.go_application(self._code, entry, name))
         else:
             script = self._script(entry)
             is_application = name == MAIN or bool(script and self._is_script_application(script, name))
@@ -160,7 +155,7 @@ class Detector:
             return module is None or re.split(r"[.(]", name)[0] in module.bindings
         if entry.endswith(".go"):
             is_program = name == "main" and defines(self._code, entry, name)
-            return is_program or bool(handler_analysis.go_application(self._code, entry, name))
+            return is_program or bool(go_handlers.go_application(self._code, entry, name))
         script = self._script(entry)
         return script is None or script.listens or bool(script.exported_application())
 
@@ -169,7 +164,7 @@ class Detector:
         if entry.endswith(".py"):
             return self._python.event_handler(entry)
         if entry.endswith(".go"):
-            has_handler = handler_analysis.has_go_event_handler(self._code, entry)
+            has_handler = go_handlers.has_go_event_handler(self._code, entry)
             return EventHandler(entry, "Handler", Likelihood.CERTAIN if has_handler else Likelihood.NONE)
         script = self._script(entry)
         return script.event_handler() if script else EventHandler(entry, "handler", Likelihood.POSSIBLE)
@@ -201,8 +196,6 @@ class Detector:
         if is_node or (PACKAGE in self._code and not has_python):
             return "nodejs"
         return "python" if has_python else ""
-
-    # With a start command.
 
     def _from_command(self, command: StartCommand, handler: EventHandler) -> Application | None:
         server = self.custom_server()
@@ -282,8 +275,6 @@ class Detector:
     def _has_python_application(self) -> bool:
         has_manifest = "python" in self._languages and any(name in self._code for name in _PYTHON_MANIFESTS)
         return has_manifest and bool(self._python_applications([], searches_all=True))
-
-    # Without a start command.
 
     def _from_code(self, entries: list[str], handler: EventHandler) -> Application | None:
         """Return the only entry point in the code if it is an application. Raises AmbiguousEntryPoint."""
@@ -405,7 +396,7 @@ class Detector:
         paths = (*entries, *(f"{folder}{stem}.go" for folder in _SCRIPT_FOLDERS for stem in STEMS))
         for path in paths if "go" in self._languages else ():
             is_go = path.endswith(".go") and path in self._code
-            if is_go and (name := handler_analysis.go_application(self._code, path)):
+            if is_go and (name := go_handlers.go_application(self._code, path)):
                 reason = f"{name} in {path}, because it is an http.Handler"
                 yield Application(language="go", entry=path, name=name, reason=reason)
                 return

@@ -21,7 +21,8 @@ from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
 from automation.invocations.function_lookups import FunctionLookups
 from automation.logs.event_logs import CorrelatedLine, CorrelatedLines, CorrelatedLogs
-from automation.logs.lines import PodLine, correlated
+from automation.logs.invocation_lines import correlated
+from automation.logs.lines import PodLine
 from automation.runs.record import Run
 from automation.runs.redaction import redact_error, redact_lines, redact_run, redact_steps
 from automation.status.live_status import LiveStatus

@@ -7,7 +7,8 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import PlatformError
-from automation.logs.lines import MAX_LINES, SECOND, PodLine, invocation_end_record, timestamp_of
+from automation.logs.invocation_lines import MAX_LINES, invocation_end_record
+from automation.logs.lines import SECOND, PodLine, timestamp_of
 from automation.logs.queries import FunctionLogs, Query
 from automation.runs.failure_samples import MAX_CHARACTERS
 from automation.runs.record import FAILED, Entry, Run

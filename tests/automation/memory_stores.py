@@ -11,8 +11,8 @@ from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.periodic.task_leases import Position
 from automation.ports import ByteStream, LiveLog, ObjectLocation
 from automation.secrets.secret_values import Data
-from automation.source.archives import select_source_files
 from automation.source.code import Code, Member
+from automation.source.ignored_files import select_source_files
 from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
 from components import naming, stages

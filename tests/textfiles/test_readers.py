@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from automation.source import python
-from automation.source.handler_files import InvalidManifest, read_json
+from automation.source import python_dependencies
+from automation.source.manifest_files import InvalidManifest, read_json
 from components.settings.event_signature_keys import signature_key
 from engine.kubernetes.yaml import manifests
 from engine.provider import ProviderError
@@ -42,7 +42,7 @@ def read_kubeconfig(path):
 
 
 def read_requirements(path):
-    return python.detect_dependencies({"requirements.txt": path.read_bytes()}, "python:3.12")
+    return python_dependencies.detect_dependencies({"requirements.txt": path.read_bytes()}, "python:3.12")
 
 
 READERS = {

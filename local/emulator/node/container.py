@@ -87,8 +87,6 @@ class Container:
         if self._process is not None:
             self._process.kill()
 
-    # Starting
-
     async def _prepare(self) -> Blueprint | None:
         """Return the blueprint once its dependencies exist, or None if the container is stopping."""
         delay, max_delay = self._sandbox.host.options.backoff_seconds
@@ -159,8 +157,6 @@ class Container:
                 if isinstance(result, Exception):
                     _log.error("a watchdog of container %s failed", self.name, exc_info=result)
 
-    # Termination
-
     def _finish(self, code: int, reason: str, message: str, started_at: str) -> None:
         self.state.ready = self.state.started = False
         termination = {"exitCode": code, "reason": reason, "message": message or None}
@@ -200,8 +196,6 @@ class Container:
             )
             self._set_state(waiting("CrashLoopBackOff", text))
             await pause(delay, self._stopping)
-
-    # Probes
 
     def _target(self) -> probes.Target:
         return probes.Target(self._sandbox.address.ip, self._port, self._execute)
@@ -245,8 +239,6 @@ class Container:
         process.terminate()
         grace = self._sandbox.pod["spec"].get("terminationGracePeriodSeconds", 30)
         asyncio.get_running_loop().call_later(grace, process.kill)
-
-    # Reporting
 
     def _set_state(self, state: Json) -> None:
         self.state.state = state

@@ -83,8 +83,6 @@ class PodWorker:
     def _containers(self) -> list[Container]:
         return [*self._init, *self._main]
 
-    # Lifecycle
-
     async def _run(self) -> None:
         try:
             async with self._hold_slot():
@@ -208,8 +206,6 @@ class PodWorker:
     def _mint_token(self) -> str:
         account = self.pod["spec"].get("serviceAccountName", "default")
         return self._host.tokens.mint(self.namespace, account, self.uid)
-
-    # Reporting
 
     def publish(self) -> None:
         """Write the current status. Do nothing if the pod no longer exists in the API."""

@@ -137,8 +137,6 @@ class RevisionRuntime:
             status = revision_status(self.revision, facts)
             self.revision = self._store.update_status(REVISION, self.namespace, self.name, status)
 
-    # Images and health
-
     def _resolve_images(self) -> None:
         """Resolve every image to its digest. If one fails, no digest is stored."""
         digests = {}
@@ -177,8 +175,6 @@ class RevisionRuntime:
 
     def _timed_out(self, now: float) -> bool:
         return not self._healthy and now > self._started_at + self._options.progress_deadline_seconds
-
-    # Scale
 
     def _on_demand(self) -> None:
         """Start pods for a request that found none, or fail it if they cannot start."""

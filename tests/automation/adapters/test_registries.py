@@ -19,7 +19,7 @@ from automation.adapters.registries import OciRegistry
 from automation.adapters.registry_client import Repository
 from automation.adapters.registry_credentials import create_repository_client, read_docker_auth
 from automation.errors import DependencyUnavailable
-from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
+from automation.source.go_compilation import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
 from automation.source.image_layers import CompileError, NotReplaceable, PushedImage, digest_of
 from components.settings.registry import RegistrySettings
 from tests import image_registry

@@ -13,7 +13,7 @@ from automation.errors import RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.functions.state import BuildStatus, BuiltImage
-from automation.outbox import cloudevents
+from automation.outbox import lifecycle_data
 from components.settings.storage import StorageSettings
 from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, World
@@ -65,7 +65,7 @@ def test_failed_build_includes_pod_events(pod, lines, world):
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else raise_unavailable()
     world.fail_build(world.start(), **pod)
     assert (entries.entry_of(world.function, world.recorded.build).pod_events or []) == lines
-    emitted = cloudevents.build_data(world.recorded, world.recorded.build, "failed", NOW)
+    emitted = lifecycle_data.build_data(world.recorded, world.recorded.build, "failed", NOW)
     assert emitted.get("podEvents", []) == lines
 
 

@@ -4,7 +4,8 @@ import json
 import math
 
 from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
-from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
+from automation.logs.invocation_lines import EventLines, correlated
+from automation.logs.lines import SECOND, PodLine, parse_message, progress
 from tests.automation.factories import FUNCTION, NOW, at
 from tests.automation.tables import cases
 

@@ -16,8 +16,10 @@ from automation.events.types import TYPES
 from automation.functions.inputs import BuildAdmitted, EventInput, RolloutObserved
 from automation.functions.state import BuildStatus, Rollout
 from automation.functions.state_machine import code_request, decide
-from automation.outbox.cloudevents import duration, message, source
-from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
+from automation.outbox.cloudevents import message, source
+from automation.outbox.derived_events import OutboxConfig, outbox_events
+from automation.outbox.lifecycle_data import duration
+from automation.outbox.state_changes import StateChange
 from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
 from tests.automation import factories
 from tests.automation.factories import FUNCTION, NOW, absent, building, running, updating

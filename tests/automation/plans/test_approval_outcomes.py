@@ -14,7 +14,8 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import Sender
 from automation.events.outbox_events import Kind
 from automation.functions.approval_policy import ApprovalOutcome
-from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
+from automation.outbox.derived_events import OutboxConfig, outbox_events
+from automation.outbox.state_changes import StateChange
 from automation.plans.pending_plan_index import Query
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World

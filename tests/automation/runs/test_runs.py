@@ -4,7 +4,8 @@ import pytest
 
 from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.events.model import FunctionId
-from automation.logs.lines import MAX_LINES, parse_message
+from automation.logs.invocation_lines import MAX_LINES
+from automation.logs.lines import parse_message
 from automation.runs.failure_samples import (
     MAX_EVENT_BYTES,
     MAX_RECORDED_FAILURES,

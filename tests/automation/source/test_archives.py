@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
-from automation.source import archives
+from automation.source import archives, ignored_files
 from automation.source.code import in_memory
 from automation.source.limits import SourceLimits
 from tests.automation.conftest import CODE
@@ -97,7 +97,7 @@ SHOP, MAC = below("shop", WITH_LEFTOVERS), {"__MACOSX/shop/._parser.py": b"1", "
     a_link_among_leftovers=lambda: tar(SHOP | {"shop/.venv/bin/python": (SYMTYPE, "/usr/bin/python3")}),
 )
 def test_archive_equals_folder_in_bucket(pack):
-    folder = archives.select_source_files(in_memory(WITH_LEFTOVERS))
+    folder = ignored_files.select_source_files(in_memory(WITH_LEFTOVERS))
     with opened(pack()) as extracted:
         assert dict(extracted) == folder == PARSER
         assert context(extracted).content_hash == context(folder).content_hash
@@ -122,7 +122,9 @@ LINKS = {"a/s": (SYMTYPE, "../parser.py"), "hard": (LNKTYPE, "parser.py"), "twic
     links=({"parser": tar(ONE | LINKS)}, ONE | dict.fromkeys(LINKS, b"x")),
 )
 def test_sole_archive_is_extracted(files, expected):
-    with archives.open_source(archives.select_source_files(in_memory(files)), DEFAULT_LIMITS) as extracted:
+    with archives.open_source(
+        ignored_files.select_source_files(in_memory(files)), DEFAULT_LIMITS
+    ) as extracted:
         assert dict(extracted) == expected
 
 
@@ -157,7 +159,7 @@ def test_top_folder_is_kept_when_imported(file, text, handler, stays):
 def test_node_modules_stay_unless_installed(package, folder, stay):
     module = f"{folder}node_modules/ms/index.js"
     files = {"parser.js": "1", "package.json": package, "lib/package.json": "{}", module: "1"}
-    assert (module in archives.select_source_files(code(files))) is stay
+    assert (module in ignored_files.select_source_files(code(files))) is stay
 
 
 def many(count, content=b""):

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
-from automation.source import build_context, go, nodejs, python
+from automation.source import build_context, go, nodejs, python, python_dependencies
 from automation.source.code import Code, Member
 from automation.source.dockerfile_parts import Toolchain
 from automation.source.image_layers import CodeLocation, NotReplaceable, find_code_layer
@@ -174,7 +174,7 @@ def test_browser_edits_preserve_other_files():
 
 
 def of_python(tools, handler):
-    return python.dockerfile(tools, handler, python.PythonDependencies(("m",), alone=True))
+    return python.dockerfile(tools, handler, python_dependencies.PythonDependencies(("m",), alone=True))
 
 
 def of_nodejs(tools, handler):

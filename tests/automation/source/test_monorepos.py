@@ -4,8 +4,8 @@ import json
 import re
 
 from automation.source import monorepos
-from automation.source.handler_files import InvalidManifest
 from automation.source.languages import NODEJS, PYTHON
+from automation.source.manifest_files import InvalidManifest
 from tests.automation.source.projects import PY, code, context
 from tests.automation.tables import cases, expect_error
 

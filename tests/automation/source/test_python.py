@@ -2,9 +2,9 @@
 
 import re
 
-from automation.source import python
+from automation.source import python, python_dependencies
 from automation.source.dockerfile_parts import Toolchain
-from automation.source.handler_files import InvalidManifest
+from automation.source.manifest_files import InvalidManifest
 from tests.automation.source.projects import code
 from tests.automation.tables import cases, expect_error
 
@@ -128,4 +128,4 @@ def test_allows_git_dependencies_when_image_has_git():
     ("requirements.md data/requirements.txt", ""),
 )
 def test_finds_nonstandard_requirements_files(paths, unread):
-    assert python.find_ignored_requirements(code(paths)) == unread
+    assert python_dependencies.find_ignored_requirements(code(paths)) == unread

@@ -3,7 +3,7 @@
 import json
 from urllib.parse import unquote
 
-from automation.source import existing_functions, handler_analysis, monorepos
+from automation.source import aws_lambda_code, existing_functions, monorepos
 from automation.source.languages import UnknownLanguage, detect
 from automation.source.start_commands import apply_command
 from tests.automation.source.projects import JS, PY, code, context
@@ -231,7 +231,7 @@ def test_workspace_serves_its_only_web_member():
     ("a.js", JS, False),
 )
 def test_recognises_aws_lambda_code(entry, text, is_aws):
-    assert handler_analysis.is_aws_lambda_code(code({entry: text}), entry, "a.handler") is is_aws
+    assert aws_lambda_code.is_aws_lambda_code(code({entry: text}), entry, "a.handler") is is_aws
 
 
 @cases(
@@ -246,7 +246,7 @@ def test_recognises_aws_lambda_code(entry, text, is_aws):
     ("a.js", f"// httpMethod\n{JS}", False),
 )
 def test_recognises_payload_format_1(entry, text, is_format_1):
-    assert handler_analysis.reads_payload_format_1(code({entry: text}), entry, "a.handler") is is_format_1
+    assert aws_lambda_code.reads_payload_format_1(code({entry: text}), entry, "a.handler") is is_format_1
 
 
 @cases(

@@ -14,7 +14,7 @@ import urllib3
 from automation.adapters import code_layer
 from automation.adapters.compiler_cache import compile_context
 from automation.adapters.registry_client import Repository
-from automation.source import go, image_layers
+from automation.source import go_compilation, image_layers
 from tests import image_registry
 from tests.emulator.builder.functions import GREETING, assemble, invoke_image
 from tests.projects import PROJECTS, Project
@@ -99,7 +99,9 @@ def test_code_only_image_equals_full_build(shared_builder, tmp_path, name):
         assert old.base_layers_hash == new.base_layers_hash != ""
 
         program = (
-            compile_program(new.archive, builder, tmp_path) if go.parse_compilation(dockerfile) else None
+            compile_program(new.archive, builder, tmp_path)
+            if go_compilation.parse_compilation(dockerfile)
+            else None
         )
         layers = layers_of(old.archive, builder, tmp_path / "old") + [b"program"] * bool(program)
         digest = registry.add(layers, configuration(built, dockerfile), "old")

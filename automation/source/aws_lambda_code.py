@@ -1,7 +1,4 @@
-"""Recognizes Go handlers, and code that was written for AWS Lambda.
-
-The module has no side effects.
-"""
+"""Detects code that was written for AWS Lambda, where an instance handles one invocation at a time."""
 
 import posixpath
 import re
@@ -10,50 +7,12 @@ from typing import Final
 from automation.source import handler_files
 from automation.source.code import Code
 from automation.source.go_files import imports_of
+from automation.source.go_handlers import go_package_files
 from automation.source.handler_files import (
-    DEFAULT_HANDLER,
-    GO_NAMES,
     GO_STRINGS_AND_COMMENTS,
     strip_python_literals,
 )
 from components.manifests.function import WEB
-
-_GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
-        | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
-    | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
-        (?:Handler|ServeMux|New|Default\(|Router|Engine|FileServer)"""
-"""Matches a name that is an http.Handler, has its parameters, or returns one."""
-
-
-def has_go_event_handler(code: Code, entry: str) -> bool:
-    """Return whether the package of a Go file has a handler for events."""
-    return not go_application(code, entry) and any(
-        handler_files.defines(code, path, DEFAULT_HANDLER) for path in _go_package_files(code, entry)
-    )
-
-
-def _go_package_files(code: Code, entry: str) -> list[str]:
-    return handler_files.sources(code, entry.removesuffix(posixpath.basename(entry)), (".go",))
-
-
-def go_application(code: Code, entry: str, handler_name: str = "") -> str:
-    """Return the name of the web application in the package of a Go file, or "" if it has none."""
-    text = "\n".join(code.text(path) for path in _go_package_files(code, entry))
-    names = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
-    name = next(
-        (
-            candidate
-            for candidate in names
-            if re.search(rf"(?m)^(?:func|var)[ \t]+{re.escape(candidate)}\b", text)
-        ),
-        "",
-    )
-    return (
-        name if name and re.search(_GO_APP.format(re.escape(name)), text, re.MULTILINE | re.VERBOSE) else ""
-    )
-
-
-# Detects code that was written for AWS Lambda, where an instance handles one invocation at a time.
 
 _AWS_NAMES: Final = re.compile(
     r"\b(?:lambda_handler|lambdaHandler|aws_lambda_powertools|aws_lambda_typing|mangum|awsgi|serverless_wsgi"
@@ -72,7 +31,7 @@ def is_aws_lambda_code(code: Code, entry: str, handler: str) -> bool:
     if handler.startswith(WEB) or entry not in code:
         return False
     if entry.endswith(".go"):
-        files = _go_package_files(code, entry)
+        files = go_package_files(code, entry)
         imports = (name for path in files for name in imports_of(code.text(path)))
         return handler.endswith(".main") or any(name.startswith(_AWS_GO_MODULE) for name in imports)
     if entry.endswith(".py"):
@@ -98,7 +57,7 @@ def reads_payload_format_1(code: Code, entry: str, handler: str) -> bool:
     if handler.startswith(WEB) or entry not in code:
         return False
     is_go = entry.endswith(".go")
-    text = "\n".join(map(code.text, _go_package_files(code, entry) if is_go else [entry]))
+    text = "\n".join(map(code.text, go_package_files(code, entry) if is_go else [entry]))
     if not any(name in text for name in _FORMAT_1_NAMES):
         return False
     if is_go or entry.endswith(".py"):

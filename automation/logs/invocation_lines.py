@@ -1,0 +1,122 @@
+"""Finds the lines of individual invocations in a pod's log.
+
+The runtimes write lines with their invocation's IDs, and end each invocation with such a line. What a
+handler prints has no IDs, so it belongs to the invocations that were running at the time.
+"""
+
+import datetime
+import re
+from collections import defaultdict, deque
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Any, Final
+
+from automation.logs.lines import PodLine, is_duration, json_record, timestamp_of
+
+MAX_LINES: Final = 100
+"""Maximum number of lines per invocation. The last ones are kept."""
+
+HANDLED: Final = '"the event was handled"'
+NOT_HANDLED: Final = '"the event was not handled"'
+"""Substrings of the lines with which the runtimes end invocations."""
+
+
+_MAX_RECENT_LINES: Final = 1000
+"""Number of a pod's recent lines that are searched for an invocation's lines."""
+_WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
+"""How long after its timestamp a runtime may write the line of a successful invocation."""
+
+
+class _RecentLine:
+    """A line that is parsed at most once, however many invocations overlap it."""
+
+    def __init__(self, line: PodLine) -> None:
+        self.line = line
+
+    @cached_property
+    def origin(self) -> tuple[datetime.datetime, object]:
+        """Its time, and the ID of its invocation or None."""
+        record = json_record(self.line.text)
+        return timestamp_of(self.line, record), _invocation_fields(record).get("id")
+
+
+class RecentLines:
+    """The latest lines of one pod."""
+
+    def __init__(self) -> None:
+        self._lines: deque[_RecentLine] = deque(maxlen=_MAX_RECENT_LINES)
+
+    def append(self, line: PodLine) -> None:
+        """Add a line."""
+        self._lines.append(_RecentLine(line))
+
+    def of_invocation(
+        self, end: PodLine, record: Mapping[str, Any], max_lines: int = MAX_LINES
+    ) -> list[PodLine]:
+        """Return the last lines, in order, of the invocation that the line `end` finishes."""
+        invocation_id, duration_ms = (
+            str(_invocation_fields(record).get("id", "")),
+            _invocation_fields(record).get("duration_ms") or 0,
+        )
+        earliest = timestamp_of(end, record) - datetime.timedelta(milliseconds=duration_ms) - _WRITE_DELAY
+        lines = list[PodLine]()
+        for recent in reversed(self._lines):
+            logged_at, owner = recent.origin
+            if logged_at < earliest or len(lines) == max_lines:
+                break
+            if owner is None or owner == invocation_id:
+                lines.append(recent.line)
+        return lines[::-1]
+
+
+class EventLines:
+    """Collects one pod's lines for the invocations of one event."""
+
+    def __init__(self, source: str, id: str) -> None:
+        self._event = source, id
+        self._recent = RecentLines()
+
+    def feed(self, line: PodLine) -> list[PodLine]:
+        """Add the next line. If it ends an invocation of the event, return that invocation's lines."""
+        record, lines = invocation_end_record(line), list[PodLine]()
+        if record and (record["cloudevent"].get("source"), record["cloudevent"].get("id")) == self._event:
+            lines = [*self._recent.of_invocation(line, record, _MAX_RECENT_LINES), line]
+        self._recent.append(line)
+        return lines
+
+
+def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLine]:
+    """Return the lines that name a correlation ID, and those of the invocations that have it.
+
+    Each pod's lines must be given in order. The result is sorted by time.
+    """
+    pattern = re.compile(rf"(?<![\w-]){re.escape(correlation_id)}(?![\w-])")
+    pods = defaultdict[str, RecentLines](RecentLines)
+    matches = dict[PodLine, None]()
+    for line in lines:
+        recent = pods[line.pod]
+        if pattern.search(line.text):
+            record = json_record(line.text)
+            if is_duration(_invocation_fields(record).get("duration_ms")):
+                matches |= dict.fromkeys(recent.of_invocation(line, record))
+            matches[line] = None
+        recent.append(line)
+    return sorted(matches, key=lambda line: (line.at, line.pod))
+
+
+def invocation_end_record(line: PodLine) -> Mapping[str, Any] | None:
+    """Return a line's record if it ends an invocation. Functions can forge such lines."""
+    if NOT_HANDLED not in line.text and HANDLED not in line.text:
+        return None
+    record = json_record(line.text)
+    duration_ms = _invocation_fields(record).get("duration_ms") or 0
+    sections = (record.get("cloudevent"), record.get("invocation") or {})
+    is_from_runtime = record.get("logger") == "wrapper" and all(
+        isinstance(section, dict) for section in sections
+    )
+    return record if is_from_runtime and is_duration(duration_ms) else None
+
+
+def _invocation_fields(record: Mapping[str, Any]) -> Mapping[str, Any]:
+    invocation = record.get("invocation")
+    return invocation if isinstance(invocation, dict) else {}

@@ -1,0 +1,92 @@
+"""Selects the function's files in an upload, ignoring files left by systems, editors and tools.
+
+Bucket folders, archives and the local uploader all use this list, so a folder has the same content hash
+however it is uploaded. Hidden files that configure a tool are kept.
+
+Names are normalized to Unicode NFC. macOS may send them decomposed, while editors write them composed, and
+a name in the code must match its file on systems that distinguish the two.
+"""
+
+import re
+import unicodedata
+from collections.abc import Iterator
+from fnmatch import translate
+from typing import Final
+
+from automation.source.code import Code
+from automation.source.limits import display_path, invalid_source_error
+from automation.source.manifest_files import read_package_json
+
+IGNORED_NAMES: Final = (
+    # macOS
+    *("__MACOSX", "._*", ".DS_Store", ".Spotlight-V100", ".Trashes", ".fseventsd", "Icon\r"),
+    # Windows
+    *("Thumbs.db", "ehthumbs.db", "desktop.ini", "$RECYCLE.BIN", "System Volume Information"),
+    # editors and office programs: settings, swap files, backups, locks
+    *(".idea", ".vscode", ".vs", ".*.sw[a-p]", "*~", "#*#", ".#*", "~$*", ".~lock.*#"),
+    # version control
+    *(".git", ".hg", ".svn"),
+    # caches
+    *("__pycache__", ".mypy_cache", ".pytest_cache", ".ruff_cache", ".tox", ".nox", ".ipynb_checkpoints"),
+    "*.tsbuildinfo",  # with it TypeScript writes only what has changed since its last build
+)
+"""Patterns for file and folder names. They match in any folder and ignore case."""
+
+_IGNORED_NAME: Final = re.compile("|".join(map(translate, IGNORED_NAMES)), re.IGNORECASE)
+_VENV: Final = "pyvenv.cfg"
+_NODE_MODULES: Final = "node_modules/"
+_DEPENDENCY_KEYS: Final = (
+    "dependencies",
+    "devDependencies",
+    "optionalDependencies",
+    "peerDependencies",
+    "workspaces",
+)
+
+
+def select_source_files(code: Code) -> Code:
+    """Return a folder's source files. Raises as `without_ignored` and `without_installed` do."""
+    return without_installed(without_ignored(code))
+
+
+def without_ignored(code: Code) -> Code:
+    """Return the files that do not match IGNORED_NAMES. Backslashes in paths become slashes.
+
+    Raises InvalidEvent if two paths become equal.
+    """
+    original_paths: dict[str, str] = {}
+    problems = []
+    for original in code:
+        path = unicodedata.normalize("NFC", original.replace("\\", "/"))
+        if any(map(_IGNORED_NAME.match, path.split("/"))):
+            continue
+        if path in original_paths:
+            problems.append(
+                f"duplicate path {display_path(path)!r}: two names differ only in Unicode normalization or "
+                f"in \\ "
+                "versus /; delete one of them"
+            )
+        original_paths[path] = original
+    if problems:
+        raise invalid_source_error(problems)
+    return code.subset(original_paths)
+
+
+def without_installed(code: Code) -> Code:
+    """Return the files without virtual environments, and without packages that the build installs itself.
+
+    Other folders of packages stay, because the build does not install them. Raises the errors of reading.
+    """
+    installed = tuple(_installed_folders(code))
+    return code.subset({path: path for path in code if not path.startswith(installed)}) if installed else code
+
+
+def _installed_folders(code: Code) -> Iterator[str]:
+    """Yield the folders of installed packages, with trailing slashes."""
+    yield from (path.removesuffix(_VENV) for path in code if path.endswith(f"/{_VENV}"))
+    modules = {path.partition(_NODE_MODULES)[0] for path in code if f"/{_NODE_MODULES}" in f"/{path}"}
+    package = read_package_json(code) if modules else {}
+    if any(package.get(key) for key in _DEPENDENCY_KEYS):
+        yield _NODE_MODULES
+    if package.get("workspaces") or "pnpm-workspace.yaml" in code:
+        yield from (f"{folder}{_NODE_MODULES}" for folder in modules if f"{folder}package.json" in code)
