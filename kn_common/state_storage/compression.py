@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, Literal
 
 from kn_common.state_storage.errors import CheckpointRefused
+from kn_common.state_storage.stack_names import StackRef
 
 Compression = Literal["none", "gzip", "zstd"]
 """Selected by Pulumi's PULUMI_DIY_BACKEND_GZIP and PULUMI_DIY_BACKEND_ZSTD variables."""
@@ -57,3 +58,8 @@ _COMPRESSORS: Final[dict[Compression, Callable[[bytes], bytes]]] = {
     "gzip": gzip.compress,
     "zstd": _compress_zstd,
 }
+
+
+def checkpoint_keys(stack: StackRef) -> list[str]:
+    """Return the keys that a stack's checkpoint may have, one for each compression."""
+    return [stack.checkpoint_key + extension for extension in EXTENSIONS.values()]

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from kn_common.state_storage.backend import Backend
-from kn_common.state_storage.compression import EXTENSIONS
+from kn_common.state_storage.compression import checkpoint_keys
 from kn_common.state_storage.stack_names import StackRef, is_name
 
 STACKS: Final = ".pulumi/stacks"
@@ -71,8 +71,3 @@ def _ambiguous(name: str) -> ListedStack:
 
 def _exists(backend: Backend, stack: StackRef) -> bool:
     return bool(backend.modified(*checkpoint_keys(stack)))
-
-
-def checkpoint_keys(stack: StackRef) -> list[str]:
-    """Return the keys that a stack's checkpoint may have."""
-    return [stack.checkpoint_key + extension for extension in EXTENSIONS.values()]

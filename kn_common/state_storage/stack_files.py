@@ -24,7 +24,6 @@ from kn_common.state_storage.listing import (
     KEY_CACHE_SECONDS,
     STACKS,
     ListedStack,
-    checkpoint_keys,
     list_stacks,
 )
 from kn_common.state_storage.lock_leases import Lease
@@ -340,8 +339,8 @@ class Storage:
     def _read_latest(self, stack: StackRef) -> tuple[Sequence[str], bytes | None]:
         """Return the keys of the stack's checkpoints, oldest first, and the content of the newest."""
         if self._remote:
-            return self._remote.latest(*checkpoint_keys(stack))
-        keys = oldest_first(self.backend.modified(*checkpoint_keys(stack)))
+            return self._remote.latest(*compression.checkpoint_keys(stack))
+        keys = oldest_first(self.backend.modified(*compression.checkpoint_keys(stack)))
         return keys, self.backend.read(keys[-1]) if keys else None
 
     def _check_meta(self, *, create: bool) -> None:
