@@ -13,6 +13,7 @@ from automation.events.model import BuildComplete, Notice
 from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
+from components.settings import tenant_placement, tenant_quotas
 from components.settings.builds import BuildSettings
 from kn_common.state_storage import locks
 from kn_common.state_storage.stack_names import StackRef
@@ -175,6 +176,8 @@ def test_image_deployment_stays_within_complexity_budget(world):
     names = ("automation", "components", "kn_common", "engine")
     packages, files, depths = tuple(f"{Path(__file__).parents[2] / name}/" for name in names), set(), [0]
     event = world.function_deploy(image=f"{OURS}:built")
+    for table in (tenant_placement, tenant_quotas):
+        table.parse("")  # A process parses each table once, so the count would depend on earlier tests.
     sys.setprofile(note)
     try:
         world.automation.process_event(event)
