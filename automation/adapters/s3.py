@@ -375,9 +375,6 @@ def _translate_object_errors(key: str) -> Iterator[None]:
         raise DependencyUnavailable(f"storage request for {key} failed: {error_text(error)}") from error
 
 
-# Checks whether the storage supports the conditional writes that durable runs need.
-
-
 class ConditionalWriteCheck:
     """Probes the storage once and caches the result. Thread-safe."""
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from automation.background.renewals import Renewals
 from automation.events.model import FunctionId
-from automation.function_stacks.objects import JOB
+from automation.function_stacks.steps import JOB
 from automation.functions.inputs import Observation, Reconcile
 from automation.functions.program import function_program, replay_test_job
 from automation.functions.state import FunctionState

@@ -3,14 +3,9 @@
 from collections.abc import Sequence
 
 from automation.events.model import EventMeta
-from automation.functions.approval_policy import (
-    ID_PREFIX,
-    MAX_RECORDED_ITEMS,
-    is_basis_digest,
-    json_digest,
-    recorded_steps,
-)
+from automation.functions.approval_policy import MAX_RECORDED_ITEMS, recorded_steps
 from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_ids import ID_PREFIX, is_basis_digest, json_digest
 from automation.functions.plan_model import Plan
 
 

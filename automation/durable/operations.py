@@ -11,8 +11,6 @@ from typing import Any, Final, Self
 
 from automation.events import untrusted_json
 
-# Limits on the operations, results and wait times of durable runs.
-
 MAX_OPERATIONS: Final = 30_000
 """Maximum number of operations in one run."""
 MAX_RUN_BYTES: Final = 100 * 1024 * 1024

@@ -562,9 +562,8 @@ class Reply:
         return replace(self, fields={**self.fields, "notes": [*existing, *notes]}) if notes else self
 
 
-# The folder that indexes builds and runs by the correlation ID of their event.
-
 CORRELATED: Final = "correlated/"
+"""The folder that indexes builds and runs by the correlation ID of their event."""
 
 
 def correlated_folder(correlation_id: str) -> str:

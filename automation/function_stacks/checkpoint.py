@@ -8,7 +8,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from automation.function_stacks.objects import name_of
+from automation.function_stacks.steps import name_of
 from automation.functions.program import SERVICE_TYPE
 from automation.ports import Snapshot
 from components.declarations import Component, Resource

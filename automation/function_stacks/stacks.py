@@ -25,14 +25,8 @@ from typing import Final
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
 from automation.function_stacks.checkpoint import Checkpoint, Json
 from automation.function_stacks.compat import lease_seconds
-from automation.function_stacks.objects import (
-    JOB,
-    ObjectClient,
-    ObjectGone,
-    ObjectRequestFailed,
-    plan_steps,
-    step_of,
-)
+from automation.function_stacks.objects import ObjectClient, ObjectGone, ObjectRequestFailed
+from automation.function_stacks.steps import JOB, plan_steps, step_of
 from automation.function_stacks.update import Update
 from automation.functions.plan_model import Step
 from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved

@@ -20,18 +20,15 @@ from typing import Final
 
 from automation.function_stacks.checkpoint import CREATING, DELETING, UPDATING, Checkpoint, Json
 from automation.function_stacks.objects import (
-    JOB,
     ObjectClient,
     ObjectGone,
     ObjectRequestFailed,
-    PlannedStep,
     Writer,
     is_written_by,
-    plan_steps,
     uid_of,
-    with_fields_of,
     with_update_id,
 )
+from automation.function_stacks.steps import JOB, PlannedStep, plan_steps, with_fields_of
 from automation.functions.program import retain_applied_outputs
 from components.declarations import Program, Resource
 from kn_common.state_storage.stack_files import Storage, checkpoint_version

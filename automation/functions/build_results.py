@@ -248,9 +248,6 @@ def _image_by_digest(image: str, digest: str | None) -> str:
     return f"{repository if colon and '/' not in tag else name}@{digest}"
 
 
-# The transition after a rescan of a deployed image.
-
-
 def record_scan(transition: Transition) -> Decision:
     """Record the findings, so that they are reported once. The function keeps running."""
     state, scan = transition.state, transition.stimulus

@@ -27,8 +27,6 @@ from automation.functions.replies import Decision
 from automation.functions.state import DeletedFunction, FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition
 
-# Transitions of function.deploy: an image, code or a configuration.
-
 
 def deploy(transition: Transition) -> Decision:
     """Roll out an image, build code, or reconfigure the running function."""
@@ -69,8 +67,6 @@ def restart(transition: Transition) -> Decision:
     state = rollouts.append(transition, state, restarted)
     return transition.commit(state, replies.restarted(state))
 
-
-# Deletions, and the retention of tombstones.
 
 TOMBSTONE_TTL: Final = datetime.timedelta(hours=24)
 """How long a deleted function's tombstone is retained."""
@@ -121,9 +117,6 @@ def remove_tombstone(transition: Transition) -> Decision:
     return Decision(FunctionState(function=transition.state.function), (RemoveStack(),))
 
 
-# Rollbacks: an earlier revision is rolled out again.
-
-
 def rollback(transition: Transition) -> Decision:
     """Roll out an earlier deployment again.
 
@@ -168,9 +161,6 @@ def restore_deleted(transition: Transition) -> Decision:
     restored = replace(removed.deployment, restored=0, reason=transition.reason or "restored after deletion")
     state = rollouts.start_rollout(transition, revived, restored)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
-
-
-# Transitions after a check of the function's objects.
 
 
 def reconcile(transition: Transition) -> Decision:

@@ -8,7 +8,7 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation.builds.logs import MAX_LINE_BYTES, LineSplitter
+from automation.builds.log_lines import MAX_LINE_BYTES, LineSplitter
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.lines import RECORD_START, split_line
 from monitor.build_log import MASK, clean

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, Protocol
 
-from automation.builds.logs import MAX_LINE_BYTES
+from automation.builds.log_lines import MAX_LINE_BYTES
 from automation.events.model import FunctionId
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.functions.state import FunctionState

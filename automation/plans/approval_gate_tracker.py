@@ -5,8 +5,8 @@ from typing import Final
 
 from automation.concurrency.threads import ThreadSafeCounter
 from automation.events.model import Event, FunctionEvent, FunctionId
-from automation.functions.approval_policy import EXPIRED, REJECTED
 from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_ids import EXPIRED, REJECTED
 from automation.functions.state import FunctionState
 from automation.plans.pending_plan_index import PendingPlanIndex
 from components.settings import approval_rules

@@ -22,9 +22,9 @@ from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.function_stacks import function_list, records
 from automation.functions import approval_policy
-from automation.functions.approval_policy import REJECTED
 from automation.functions.duplicates import SUPERSEDED
 from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_ids import REJECTED
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, ObjectStore
 from automation.secrets.secret_changes import SecretChangeStore

@@ -27,13 +27,14 @@ from automation.events.model import (
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import access, approval_policy, replay_tests, replies
-from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions import access, approval_policy, plan_ids, replay_tests, replies
+from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.build_forecast import after_build
 from automation.functions.commands import ApplyStack, SendReply
 from automation.functions.description import describe_rollout
 from automation.functions.inputs import EventInput
 from automation.functions.pending_approval import PendingApproval
+from automation.functions.plan_ids import EXPIRED, REJECTED
 from automation.functions.plan_model import (
     CodeChange,
     Demand,
@@ -157,7 +158,7 @@ class PlannedEvent:
         )
         """Why the event makes replay tests impossible for the function. Empty if it does not."""
         self.plan = Plan(
-            version=approval_policy.basis_digest(before),
+            version=plan_ids.basis_digest(before),
             steps=steps,
             runs=planner.open_runs.counts(before.function) if steps and before.may_have_runs else {},
             jobs=(before.jobs, self.final_state.jobs),
@@ -179,19 +180,17 @@ class PlannedEvent:
         """The IDs with which this or an identical event can approve the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
-        contents = approval_policy.plan_contents(
-            self.before, self.state, self.plan, self._code_identity(), canary
-        )
-        return approval_policy.plan_id(self.before.function, contents), legacy_plan_id(contents)
+        contents = plan_ids.plan_contents(self.before, self.state, self.plan, self._code_identity(), canary)
+        return plan_ids.plan_id(self.before.function, contents), legacy_plan_id(contents)
 
     @property
     def outcome_digest(self) -> str:
         """The digest of the build outcome that an approver sees. Empty if there is no build."""
         if isinstance(self.request.event, BuildComplete):
-            return approval_policy.build_outcome_digest(self.final_state, self.before.canary, self.plan)
+            return plan_ids.build_outcome_digest(self.final_state, self.before.canary, self.plan)
         if self.final_state is self.state:
             return ""
-        return approval_policy.build_outcome_digest(self.final_state, self.state.canary, self.plan)
+        return plan_ids.build_outcome_digest(self.final_state, self.state.canary, self.plan)
 
     @cached_property
     def summary(self) -> tuple[SummaryLine, ...]:

@@ -18,7 +18,7 @@ from automation.dependencies import Dependencies
 from automation.errors import ApprovalDenied, DeployFailed, Fault, InvalidEvent, PlatformError, StackBusy
 from automation.events.model import EventMeta, FunctionId, FunctionRestart, Reply, Sender
 from automation.events.types import TYPE_PREFIX
-from automation.functions import approval_policy, rollouts
+from automation.functions import approval_policy, plan_ids, rollouts
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.conditions import Reason
 from automation.outbox.audit_log import AuditEntry, AuditLog
@@ -81,7 +81,7 @@ class SecretRotation:
         """Store new values, or hold them until they are approved. Restarts follow in the background."""
         now, deps = self._deps.clock(), self._deps
         change = SecretChange(
-            id=approval_policy.ID_PREFIX + deps.system.uuid().hex,
+            id=plan_ids.ID_PREFIX + deps.system.uuid().hex,
             owner=owner,
             keys=tuple(sorted(values)),
             status=Status.PLANNED,
@@ -150,7 +150,7 @@ class SecretRotation:
         """Discard the values of a pending change."""
         rejected = replace(change, status=Status.REJECTED, decided_by=outcome.by, rejection=outcome.reason)
         await self._record(change, rejected, "secret.reject")
-        self._deps.gates.counts.add(approval_policy.REJECTED)
+        self._deps.gates.counts.add(plan_ids.REJECTED)
 
     def close(self) -> None:
         """Release threads."""
@@ -267,7 +267,7 @@ class SecretRotation:
             if not await self._run(change.owner, partial(self._store.replace, change, after)):
                 return True
             if after.status is Status.EXPIRED:
-                self._deps.gates.counts.add(approval_policy.EXPIRED)
+                self._deps.gates.counts.add(plan_ids.EXPIRED)
             change = after
         if change and change.status in IN_PROGRESS:
             return True

@@ -16,14 +16,9 @@ from starlette.responses import Response
 from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
 from automation.concurrency import large_payloads
 from automation.dead_letters import display
-from automation.durable.compatibility import (
-    MAX_BYTES,
-    REPLAYS_PER_RUN,
-    CompatibilityChecker,
-    Replays,
-    redact_report,
-)
+from automation.durable.compatibility import MAX_BYTES, CompatibilityChecker, Replays
 from automation.durable.operations import RequestRejected
+from automation.durable.replay_verdicts import REPLAYS_PER_RUN, redact_report
 from automation.durable.runs import DurableRuns
 from automation.errors import InvalidEvent, PlatformError
 from automation.events import untrusted_json

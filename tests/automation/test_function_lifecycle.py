@@ -183,6 +183,6 @@ def test_image_deployment_stays_within_complexity_budget(world):
         world.automation.process_event(event)
     finally:
         sys.setprofile(None)
-    assert len(files) <= 84, sorted(files)
+    assert len(files) <= 85, sorted(files)
     assert max(depths) <= 20
     assert not [file for file in files if file.startswith(packages[-1])]

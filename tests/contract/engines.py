@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from automation.adapters.automation_api import AutomationApiEngine
-from automation.adapters.automation_api.worker import Workers
+from automation.adapters.automation_api.worker_pool import Workers
 from components.engines import EMBEDDED
 from engine import Engine, StackRef, UpdateFailed, open_backend
 from engine.protocol import StackEngine

@@ -1,6 +1,7 @@
 """Invariants of a function, checked after every write and after faults have stopped."""
 
-from automation.function_stacks.objects import differences, uid_of
+from automation.function_stacks.objects import uid_of
+from automation.function_stacks.steps import differences
 from automation.functions import access
 from automation.functions.description import describe
 from automation.functions.program import function_program

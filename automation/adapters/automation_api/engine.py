@@ -22,7 +22,8 @@ from automation.adapters.automation_api.cli import StoppableCommand, inherited_e
 from automation.adapters.automation_api.cli_folders import Home
 from automation.adapters.automation_api.engine_events import EventCollector
 from automation.adapters.automation_api.running_operations import RunningOperations
-from automation.adapters.automation_api.worker import WorkerDied, WorkerRequest, Workers
+from automation.adapters.automation_api.worker_pool import Workers
+from automation.adapters.automation_api.worker_requests import WorkerDied, WorkerRequest
 from engine import (
     Backend,
     BackendError,
@@ -46,8 +47,6 @@ from kn_common.state_storage.listing import ListedStack
 from kn_common.state_storage.locks import StackMutexes
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
-
-# Runs operations on resources with the CLI, and returns their steps and changes.
 
 _LOCK_POLL_SECONDS: Final = 0.5
 """Retry interval while another process holds the stack's lock. Each attempt starts a CLI process."""

@@ -19,7 +19,7 @@ from automation.adapters.automation_api import (
     running_operations,
     version_checks,
 )
-from automation.adapters.automation_api.worker import deserialize, serialize
+from automation.adapters.automation_api.worker_requests import deserialize, serialize
 from automation.errors import DependencyUnavailable
 from automation.functions.program import PLACEMENT, TENANT_ISOLATION
 from automation.ports import StackMoved

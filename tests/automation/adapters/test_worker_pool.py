@@ -4,12 +4,12 @@ import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from automation.adapters.automation_api import worker
+from automation.adapters.automation_api import worker_pool, worker_requests
 from engine.cancellation import Cancellation
 from engine.errors import EngineError
 from tests.waiting import eventually
 
-REQUEST = worker.WorkerRequest(operation="up", stack="proj/dev", work_dir=".", environment={})
+REQUEST = worker_requests.WorkerRequest(operation="up", stack="proj/dev", work_dir=".", environment={})
 
 
 def test_requests_wait_for_a_free_worker(monkeypatch):
@@ -33,15 +33,17 @@ def test_requests_wait_for_a_free_worker(monkeypatch):
         with contextlib.suppress(EngineError):
             pool(REQUEST, print, Cancellation())
 
-    monkeypatch.setattr(worker, "_Process", Process)
-    pool, count = worker.Workers(command=None), 3 * worker.MAX_WORKERS
+    monkeypatch.setattr(worker_pool, "_Process", Process)
+    pool, count = worker_pool.Workers(command=None), 3 * worker_pool.MAX_WORKERS
     with ThreadPoolExecutor(count) as threads:
         requests = [threads.submit(send) for _ in range(count)]
         try:
-            eventually(lambda: len(started) >= worker.MAX_WORKERS and all(one.running() for one in requests))
+            eventually(
+                lambda: len(started) >= worker_pool.MAX_WORKERS and all(one.running() for one in requests)
+            )
         finally:
             finish.set()
     pool.close()
 
     assert [request.exception() for request in requests] == [None] * count
-    assert (len(started), max(peaks), alive) == (count, worker.MAX_WORKERS, set())
+    assert (len(started), max(peaks), alive) == (count, worker_pool.MAX_WORKERS, set())

@@ -9,14 +9,8 @@ from hypothesis import strategies as st
 
 from automation.builds.archive import Archive
 from automation.builds.entries import entry_of
-from automation.builds.logs import (
-    MAX_FAILURES,
-    MAX_LINE_BYTES,
-    POLLS_PER_DIAGNOSIS,
-    LineSplitter,
-    LogFollower,
-    Tail,
-)
+from automation.builds.log_lines import MAX_LINE_BYTES, LineSplitter
+from automation.builds.logs import MAX_FAILURES, POLLS_PER_DIAGNOSIS, LogFollower, Tail
 from automation.errors import DependencyUnavailable
 from automation.ports import LiveLog
 from kn_common.system import REAL

@@ -5,7 +5,7 @@ import time
 
 from aws_durable_execution_sdk_python import durable_execution
 
-from automation.durable import compatibility, journal_entries, run_state
+from automation.durable import journal_entries, replay_verdicts, run_state
 from automation.durable.handler_messages import checkpoint_response, invocation_payload
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
 from tests.automation.durable.handlers import CONTEXT, begin_data, waiting_callbacks, with_times
@@ -118,8 +118,8 @@ class LocalRun(Journal):
     def replay_verdict(self, code):
         """Returns the verdict for other code on this run, by replaying it as the wrapper does."""
         handler = DurableHandler("parser.handler", durable_execution(code), takes_context=True)
-        event = json.loads(json.dumps({CHECKS: compatibility.replayed_calls(self.run)}))
-        return compatibility.judge(self.run, handler(event, CONTEXT)["replays"])
+        event = json.loads(json.dumps({CHECKS: replay_verdicts.replayed_calls(self.run)}))
+        return replay_verdicts.judge(self.run, handler(event, CONTEXT)["replays"])
 
     def checkpoint_durable_execution(self, **request):
         self.checkpoint(*request["Updates"], token=request["CheckpointToken"])

@@ -8,8 +8,8 @@ import time
 import pytest
 from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
 
-from automation.durable import compatibility
-from automation.durable.compatibility import Kind
+from automation.durable import compatibility, replay_verdicts
+from automation.durable.replay_verdicts import Kind
 from automation.errors import FunctionNotReady, FunctionUnknown
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
@@ -127,12 +127,12 @@ def test_warns_about_reordered_unnamed_steps():
         return lambda event, context: [*(step(context, None, one) for one in values), pause(context)]
 
     life = LocalRun().call_code(unnamed(1, 2))
-    assert (life.replay_verdict(unnamed(2, 1)).kind, compatibility.has_ambiguous_steps(life.run)) == (
+    assert (life.replay_verdict(unnamed(2, 1)).kind, replay_verdicts.has_ambiguous_steps(life.run)) == (
         CONTINUES,
         True,
     )
     assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
-    assert not compatibility.has_ambiguous_steps(LocalRun().call_code(ORDER).run)
+    assert not replay_verdicts.has_ambiguous_steps(LocalRun().call_code(ORDER).run)
 
 
 @cases(
@@ -145,7 +145,10 @@ def test_parses_javascript_sdk_mismatch_errors(what, expected, got, told):
     run.operations["c4ca4238a0b92382"] = list(run.operations.values())[1]  # what that SDK makes of "1"
     message = f'Operation {what} mismatch for step "1". Expected {what} "{expected}", but got "{got}". This'
     error = {"ErrorType": "NonDeterministicExecutionError", "ErrorMessage": message}
-    assert compatibility.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (BREAKS, told)
+    assert replay_verdicts.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (
+        BREAKS,
+        told,
+    )
 
 
 @pytest.fixture

@@ -14,9 +14,10 @@ import pytest
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.function_stacks.objects import ObjectClient, differences
+from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.records import retry_on_conflict
 from automation.function_stacks.stacks import FunctionStacks
+from automation.function_stacks.steps import differences
 from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
 from kn_common.kubernetes_client.rest import Unreachable

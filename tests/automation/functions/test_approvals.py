@@ -6,7 +6,8 @@ from automation.events.configuration import Configuration, FailureLimit, Rollout
 from automation.events.job_limits import JobLimits
 from automation.events.model import FunctionId
 from automation.functions import plan_model, plan_permissions
-from automation.functions.approval_policy import is_same_person, matching_rules, plan_contents, plan_id
+from automation.functions.approval_policy import is_same_person, matching_rules
+from automation.functions.plan_ids import plan_contents, plan_id
 from automation.functions.plan_model import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.plan_summary import summarize_plan
 from automation.functions.state import Author, BuildStatus, HandledEvent, Rollout

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.builds.logs import MAX_LINE_BYTES
+from automation.builds.log_lines import MAX_LINE_BYTES
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs import event_logs, queries, sources

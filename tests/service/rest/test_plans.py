@@ -9,7 +9,7 @@ import pytest
 from automation.compat.plan_ids import legacy_plan_id
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
-from automation.functions import approval_policy
+from automation.functions import plan_ids
 from tests.automation.tables import cases
 from tests.service.clients import error_text, listed_names
 from tests.service.messages import DELETE, OLDER, binary, structured
@@ -81,7 +81,7 @@ async def test_approval_affects_only_its_function(
 ):
     with monkeypatch.context() as earlier:
         if by_0_1_0:
-            earlier.setattr(approval_policy, "plan_id", lambda _, contents: legacy_plan_id(contents))
+            earlier.setattr(plan_ids, "plan_id", lambda _, contents: legacy_plan_id(contents))
         for name in names:
             await deploy(world, name)
         paths = [await ask_to_delete(client, subject=name) for name in names]
