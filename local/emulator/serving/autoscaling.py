@@ -1,7 +1,8 @@
 """Computes a revision's pod count like Knative's autoscaler. Pure: the time is passed in.
 
 As in Knative, the count is derived from the mean concurrency and the target utilization. Scaling up uses only
-the last tick. Scaling down uses the highest count within the idle time.
+the last tick. Scaling down uses the highest count within the idle time. The last pod then stays for the
+retention period.
 """
 
 import math
@@ -48,6 +49,8 @@ class Scaling:
     """The maximum number of concurrent requests per pod. 0 means no limit."""
     idle_seconds: float = 30.0
     """How long the load must stay low before the revision is scaled down, in seconds."""
+    retention_seconds: float = 0.0
+    """How much longer the last pod stays before the revision is scaled to zero, in seconds."""
 
     @classmethod
     def of(cls, revision: Mapping[str, Any], *, idle_seconds: float) -> "Scaling":
@@ -58,7 +61,6 @@ class Scaling:
         target = min(target, limit) if limit else target
         utilization = annotations.number("target-utilization-percentage", _DEFAULT_UTILIZATION) / 100
         delay = annotations.duration("scale-down-delay", annotations.duration("window", idle_seconds))
-        retention = annotations.duration("scale-to-zero-pod-retention-period", 0.0)
         min_scale = int(annotations.number("min-scale", annotations.number("minScale", 0)))
         return cls(
             min_scale=min_scale,
@@ -67,7 +69,8 @@ class Scaling:
             activation_scale=max(1, int(annotations.number("activation-scale", 1))),
             target=max(target * utilization, 0.01),
             concurrency_limit=limit,
-            idle_seconds=max(delay, retention),
+            idle_seconds=delay,
+            retention_seconds=annotations.duration("scale-to-zero-pod-retention-period", 0.0),
         )
 
     def bounded(self, pods: int) -> int:
@@ -99,6 +102,7 @@ class Autoscaler:
     def __init__(self, scaling: Scaling) -> None:
         self.scaling = scaling
         self._history: deque[tuple[float, int]] = deque()
+        self._last_needed_at = -math.inf
 
     def observe(self, now: float, concurrency: float) -> int:
         """Record the mean concurrency since the last call, and return the desired number of pods.
@@ -107,10 +111,14 @@ class Autoscaler:
         """
         # Round, so that a request that finished a microsecond ago does not add a pod.
         self.record_desired(now, math.ceil(round(concurrency / self.scaling.target, 3)))
-        return self.scaling.bounded(max(pods for _, pods in self._history))
+        pods = max(pods for _, pods in self._history)
+        is_retained = now < self._last_needed_at + self.scaling.idle_seconds + self.scaling.retention_seconds
+        return self.scaling.bounded(max(pods, int(is_retained)))
 
     def record_desired(self, now: float, pods: int) -> None:
         """Record the currently desired number of pods, and drop records older than the idle time."""
+        if pods:
+            self._last_needed_at = now
         while self._history and self._history[-1][1] <= pods:
             self._history.pop()
         self._history.append((now, pods))

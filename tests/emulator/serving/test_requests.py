@@ -200,11 +200,12 @@ def scaling(limit=0, **annotations):
         (scaling(10, max_scale="9", target="100"), {"max_scale": 9, "target": 7, "concurrency_limit": 10}),
         (scaling(window="250ms"), {"idle_seconds": 0.25}),
         (scaling(window="6s", scale_down_delay="1m30s"), {"idle_seconds": 90}),
-        (scaling(scale_down_delay="0s", scale_to_zero_pod_retention_period="1.5h"), {"idle_seconds": 5400}),
+        (scaling(scale_to_zero_pod_retention_period="0.5h"), {"retention_seconds": 1800}),
     ],
 )
 def test_invalid_annotations_use_defaults(read, differences):
     defaults = {"min_scale": 0, "max_scale": 0, "initial_scale": 1, "activation_scale": 1}
+    defaults |= {"retention_seconds": 0}
     assert vars(read) == defaults | {"target": 70, "concurrency_limit": 0, "idle_seconds": 30} | differences
 
 
@@ -217,6 +218,22 @@ def test_scales_up_immediately_and_down_after_idle():
     scaler = Autoscaler(scaling(10, target_utilization_percentage="100"))
     steps = [(0, 35, 4), (1, 0, 4), (29.9, 12, 4), (31.1, 0, 2), (59, 0, 2), (60, 0, 0), (61, 1, 1)]
     steps += [(81, 0, 1)]
+    assert [(now, load, scaler.observe(now, load)) for now, load, _ in steps] == steps
+
+
+def test_only_the_last_pod_is_retained_and_each_request_restarts_the_period():
+    annotations = {"target_utilization_percentage": "100", "scale_to_zero_pod_retention_period": "300s"}
+    scaler = Autoscaler(scaling(10, **annotations))
+    steps = [
+        (0, 0, 0),
+        (1, 35, 4),
+        (30, 0, 4),
+        (32, 0, 1),
+        (330, 0, 1),
+        (330.5, 1, 1),
+        (660, 0, 1),
+        (661, 0, 0),
+    ]
     assert [(now, load, scaler.observe(now, load)) for now, load, _ in steps] == steps
 
 
