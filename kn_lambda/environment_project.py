@@ -29,8 +29,11 @@ NEW_STACK_QUOTAS: Final = {
 """Room for 15 functions and one Job with the default settings. Storage is 40% of the in-cluster volume."""
 NEW_STACK_DEFAULTS: Final = (
     ("eventingSharedTriggers", "true", "saves 20 dispatcher pods"),
+    ("functionKeepWarmSeconds", "300", "web functions have fewer cold starts"),
+    ("functionLimitsMillicores", "1000", "instances start without CPU throttling"),
     ("functionLoopDetection", "true", "stops functions that trigger each other in a loop"),
     ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
+    ("knativeProbeMilliseconds", "50", "requests reach a new instance sooner"),
     ("parserStartReply", "false", "saves deliveries for each invocation"),
     ("registryUnusedImageMinutes", "1440", "the in-cluster registry deletes unused images after a day"),
     ("serviceDeployManagesTokens", "false", "creating tokens needs the tokens permission"),

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from automation.events.scalar_field import find_scalars, scalar
 from automation.events.string_formats import VARIABLE_NAME
-from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
+from components.manifests.function_defaults import MAX_KEEP_WARM_SECONDS, MAX_TIMEOUT_SECONDS
 from components.manifests.invocation_history import HistorySettings
 
 HANDLER_EVENT: Final = "HANDLER_EVENT"
@@ -194,6 +194,14 @@ class Configuration:
         (0, 3600),
         "How long an instance keeps running after its last invocation, in seconds.",
         label="scale-down delay in seconds",
+    )
+    keep_warm_seconds: int | None = scalar(
+        "scaling.keepWarmSeconds",
+        (0, MAX_KEEP_WARM_SECONDS),
+        "How much longer the last instance keeps running before an idle function scales to zero, in seconds. "
+        "An invocation during that time has no cold start.",
+        label="keep-warm period in seconds",
+        environment_default=lambda settings: settings.functions.keep_warm_seconds,
     )
     target_burst_capacity: int | None = scalar(
         "scaling.targetBurstCapacity",

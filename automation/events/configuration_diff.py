@@ -58,10 +58,13 @@ def _variable_descriptions(configuration: Configuration, own_secret: str) -> dic
     }
 
 
-def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
+def changed_settings(
+    old: Configuration, new: Configuration, default_cpu_limit: str = FunctionArgs.limits[0]
+) -> Iterator[str]:
     """Describe the changes to scaling, resources, timeout and rollout settings."""
     for name in (field.name for field in fields(Configuration) if field.name in _LABELS_AND_DEFAULTS):
         label, default = _LABELS_AND_DEFAULTS[name]
+        default = default_cpu_limit if name == "cpu_limit" else default
         before, after = ((vars(side) | side.scalars)[name] for side in (old, new))
         before, after = (default if value in (None, "") else value for value in (before, after))
         if before != after:

@@ -46,6 +46,8 @@ def describe_settings(configuration: ConfigurationJson, own_secret: str = "") ->
             "Replicas",
             f"minimum {min_scale or 0}" + (f", maximum {max_scale}" if max_scale is not None else ""),
         )
+    if (keep_warm := configuration.get("keep_warm_seconds")) is not None:
+        yield "Keep warm", f"{keep_warm} s"
     if limit := configuration.get("container_concurrency", configuration.get("default_concurrency")):
         yield "Concurrency limit", f"{limit} per replica"
     sizes = [

@@ -411,6 +411,8 @@ class FunctionDeploy:
     """Git commit of the code, or None if not provided."""
     ttl_seconds: int | None = None
     """Time after which the function's stage is deleted. None leaves the stage as it is."""
+    is_preview: bool | None = None
+    """The value for `Spec.is_preview`. Senders cannot set it."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -20,6 +20,7 @@ from automation.api_types.plans import (
 from automation.events.job_limits import JobLimits
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
+from components.manifests.function import read_keep_warm_seconds
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
 
@@ -31,6 +32,8 @@ class Demand:
     gib: float = 0.0
     always: float = 0.0
     """The fraction that is requested without any traffic, because of the minimum scale."""
+    warm: float = 0.0
+    """The fraction that a warm instance requests after the last request. 0 if there is a minimum scale."""
 
     def __add__(self, other: "Demand") -> "Demand":
         """Return the combined demand."""
@@ -58,10 +61,12 @@ def service_demand(manifest: Mapping[str, Any]) -> Demand | None:
     scale = template["metadata"]["annotations"]
     pods = int(scale["autoscaling.knative.dev/max-scale"])
     requests = [container["resources"]["requests"] for container in template["spec"]["containers"]]
+    min_pods = int(scale.get("autoscaling.knative.dev/min-scale", 0))
     return Demand(
         pods * sum(parse_cpu(request["cpu"]) for request in requests),
         pods * sum(parse_memory(request["memory"]) for request in requests) / 2**30,
-        int(scale.get("autoscaling.knative.dev/min-scale", 0)) / pods,
+        min_pods / pods,
+        1 / pods if read_keep_warm_seconds(manifest) and not min_pods else 0.0,
     )
 
 

@@ -4,27 +4,26 @@ Each line has a topic, and describes the state after the build has finished. Thi
 """
 
 import datetime
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from automation.api_types.plans import SummaryLineJson
 from automation.events import configuration_diff
-from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
+from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, SCALARS, Configuration
 from automation.events.configuration_summary import describe_secret
 from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
-from automation.functions.plan_permissions import SECRET_PERMISSION, Permission
+from automation.functions.plan_permissions import SECRET_PERMISSION, Permission, is_function
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
 from automation.functions.texts import abbreviate
 from components import naming
-from components.manifests.function import FunctionArgs
+from components.manifests.function import FunctionArgs, read_keep_warm_seconds
 from components.manifests.public_address import ANONYMOUS_ACCESS
 
 _MINUS: Final = "\N{MINUS SIGN}"
 """Maximum number of files, values or objects that one line names."""
 
 _CHANGE_DESCRIBERS: Final = {
-    "settings": configuration_diff.changed_settings,
     "schedules": configuration_diff.changed_schedules,
     "events": configuration_diff.changed_events,
 }
@@ -52,6 +51,7 @@ def summarize_plan(
     after_build: FunctionState,
     plan: Plan,
     code: CodeChange | None,
+    default_cpu_limit: str = FunctionArgs.limits[0],
 ) -> tuple[SummaryLine, ...]:
     """Return the lines that describe a plan's changes. Empty if it changes nothing.
 
@@ -83,6 +83,11 @@ def summarize_plan(
             SummaryLine(about="variables", text=text)
             for text in configuration_diff.changed_variables(baseline, new.configuration, own_secret)
         ]
+        settings = (
+            *configuration_diff.changed_settings(baseline, new.configuration, default_cpu_limit),
+            *_describe_changed_defaults(plan, baseline, new.configuration),
+        )
+        lines += [SummaryLine(about="settings", text=text) for text in settings]
         for topic, describe_changes in _CHANGE_DESCRIBERS.items():
             lines += [
                 SummaryLine(about=topic, text=text) for text in describe_changes(baseline, new.configuration)
@@ -125,6 +130,30 @@ def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: Cod
         (deployment.configuration, deployment.handler, deployment.architecture) for deployment in (old, new)
     ]
     return same_runtime and settings[0] == settings[1]
+
+
+def _describe_changed_defaults(plan: Plan, old: Configuration, new: Configuration) -> Iterator[str]:
+    """Describe the changes to the function's instances that come from the environment's defaults."""
+    for step in plan.steps:
+        if is_function(step.before) and is_function(step.after):
+            before, after = _read_defaults(step.before, old), _read_defaults(step.after, new)
+            for label, value in after.items():
+                if before.get(label, value) != value:
+                    yield f"{label} changes from {before[label]} to {value}, the platform default"
+
+
+def _read_defaults(service: Mapping[str, Any], configuration: Configuration) -> dict[str, object]:
+    """Return the values of a Knative Service that stack keys set and the configuration does not, by label."""
+    pod = service["spec"]["template"]["spec"]
+    values: dict[str, object] = {"root file system": "read-only" if pod.get("volumes") else "writable"}
+    resources = pod["containers"][0]["resources"]
+    limit = resources.get("limits", {}).get("cpu")
+    # A request above the default limit is also the limit.
+    if not configuration.cpu_limit and limit != configuration.cpu_request:
+        values["CPU limit"] = limit
+    if configuration.keep_warm_seconds is None:
+        values[SCALARS["keep_warm_seconds"].label] = read_keep_warm_seconds(service)
+    return values
 
 
 def _traffic_lines(before: FunctionState, after_build: FunctionState) -> Iterator[SummaryLine]:
@@ -311,6 +340,10 @@ def _cost_lines(plan: Plan, configuration: Configuration | None) -> Iterator[Sum
     if any(minimums) and plan.instances[1]:
         text = f"at least ${minimums[1]:.2f} per month, {_describe_cost_change(*minimums)}"
         yield SummaryLine(about="cost", text=text, attention=minimums[1] > minimums[0])
+    warm = [round(demand.monthly_usd * demand.warm, 2) if demand else 0.0 for demand in plan.instances]
+    if warm[1]:
+        text = f"up to ${warm[1]:.2f} per month for a warm instance, if requests keep it running continuously"
+        yield SummaryLine(about="cost", text=text, attention=bool(plan.instances[0]) and warm[1] > warm[0])
     if plan.changes_jobs and plan.jobs[1]:
         runs = plan.jobs_at_once
         cost = f"${job_demand(plan.jobs[1], runs).monthly_usd:.2f}"

@@ -197,6 +197,7 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         deadline_seconds=settings.build.deadline_seconds,
         start_grace_seconds=settings.build.start_grace_seconds,
         executor=settings.build.executor,
+        helper_millicores=settings.functions.helper_millicores,
         architecture=build.architecture,
         placement=settings.tenants.placement_of(state.function.owner, Workload.BUILDS),
         isolation=_build_isolation(state.function.owner, settings),
@@ -221,7 +222,7 @@ def _build_isolation(tenant: str, settings: AutomationSettings) -> BuildIsolatio
 def function_args(state: FunctionState, deployment: Deployment, settings: AutomationSettings) -> FunctionArgs:
     """Return the arguments of the function's component."""
     configuration, rollout = deployment.configuration, state.rollout
-    scalars = _scalar_args(configuration, settings)
+    scalars = _scalar_args(deployment, settings)
     handler = "" if deployment.handler == DOCKERFILE.manifest else deployment.handler
     if handler and (configuration.http or configuration.public):
         handler = WEB + handler.removeprefix(WEB)
@@ -304,7 +305,9 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
         stable_revision=stable_revision,
         **scalars,
-        **resource_args(configuration),
+        **resource_args(configuration, settings.functions.cpu_limit),
+        helper_millicores=settings.functions.helper_millicores,
+        tmp_volume=settings.functions.tmp_volume,
     )
 
 
@@ -416,20 +419,27 @@ def _public_address(
     )
 
 
-def _scalar_args(configuration: Configuration, settings: AutomationSettings) -> dict[str, Any]:
+def _scalar_args(deployment: Deployment, settings: AutomationSettings) -> dict[str, Any]:
     """Return the scalar fields that the function or the environment sets. The component has the others."""
     defaults = {
         name: field.environment_default(settings)
         for name, field in SCALARS.items()
         if field.environment_default
     }
+    configuration = deployment.configuration
+    is_web = deployment.handler.startswith(WEB) or configuration.http or configuration.public
+    # Usually, no caller waits for the cold start of an event handler or of a preview.
+    if not is_web or deployment.spec.is_preview:
+        del defaults["keep_warm_seconds"]
     return defaults | configuration.scalars
 
 
-def resource_args(configuration: Configuration) -> dict[str, Any]:
+def resource_args(
+    configuration: Configuration, default_cpu_limit: str = FunctionArgs.limits[0]
+) -> dict[str, Any]:
     """Return the resource requests and limits. A default request is capped at the configured limit."""
     cpu, memory = FunctionArgs.requests
-    limits = FunctionArgs.limits
+    limits = default_cpu_limit, FunctionArgs.limits[1]
     effective_limits = (configuration.cpu_limit or limits[0], configuration.memory_limit or limits[1])
     requests = (configuration.cpu_request or cpu, configuration.memory_request or memory)
     effective_requests = (

@@ -25,6 +25,8 @@ class Spec:
     """Limits of Job runs, or None if Jobs are disabled."""
     from_file: tuple[str, ...] = ()
     """Names of the settings from function.yaml. Empty if no such file was deployed."""
+    is_preview: bool | None = None
+    """True in a temporary stage of an environment that keeps web functions warm, which exempts previews."""
 
     def without_public_address(self) -> "Spec":
         """Return the spec of a function that is reachable only inside the cluster."""

@@ -75,7 +75,7 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
     event = request.event
     if not isinstance(event, FunctionDeploy):
         return base
-    spec = setting_layers.apply_settings(base, event).spec
+    spec = replace(setting_layers.apply_settings(base, event).spec, is_preview=event.is_preview)
     configuration = spec.configuration
     if not configuration.durable:
         return spec

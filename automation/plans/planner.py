@@ -195,7 +195,8 @@ class PlannedEvent:
     @cached_property
     def summary(self) -> tuple[SummaryLine, ...]:
         """The plan's human-readable summary."""
-        changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code)
+        cpu_limit = self.planner.settings.functions.cpu_limit
+        changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code, cpu_limit)
         return *changes, *self._replay_test_lines(), *self._quota_lines()
 
     def _quota_lines(self) -> list[SummaryLine]:

@@ -57,10 +57,13 @@ def admit_to_stage(event: FunctionEvent, deps: Dependencies) -> Iterator[tuple[F
     ttl_seconds = event.ttl_seconds if isinstance(event, FunctionDeploy) else None
     expiry, notes = deps.stage_expiries.read(tenant_id), []
     _require_open_stage(tenant_id, expiry, now, deps, has_ttl=ttl_seconds is not None)
-    if (expiry or ttl_seconds) and isinstance(event, FunctionDeploy) and event.configuration.schedules:
-        names = ", ".join(schedule.name for schedule in event.configuration.schedules)
-        notes.append(f"a temporary stage runs no schedules; skipped: {names}")
-        event = _without_schedules(event)
+    if (expiry or ttl_seconds) and isinstance(event, FunctionDeploy):
+        if deps.settings.functions.keep_warm_seconds:
+            event = replace(event, is_preview=True)
+        if event.configuration.schedules:
+            names = ", ".join(schedule.name for schedule in event.configuration.schedules)
+            notes.append(f"a temporary stage runs no schedules; skipped: {names}")
+            event = _without_schedules(event)
     if ttl_seconds is None or event.meta.dry_run:
         yield event, notes
         return

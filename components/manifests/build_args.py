@@ -108,6 +108,8 @@ class BuildArgs:
     """RuntimeClass, node selector and tolerations of the build's pod."""
     executor: Compute = EXECUTOR_COMPUTE
     """The executor's requests and limits."""
+    helper_millicores: int = 0
+    """Minimum CPU limit of the monitor and of the compiler cache sidecar."""
     isolation: BuildIsolation | None = None
     """If set, the container that runs the tenant's code gets no credentials for the registry or storage."""
 

@@ -1,6 +1,5 @@
 """The monitor container of a build pod, which watches the executor and reports the result."""
 
-import dataclasses
 from typing import Final
 
 from components.manifests import scan
@@ -41,9 +40,9 @@ def container(
     """Return the monitor's container.
 
     `watched` is the name of the build container, and `output` is the mount of its results. `pushed_image` is
-    the image's name as seen from pods, if it differs. `cpu_limit` overrides the default.
+    the image's name as seen from pods, if it differs. `cpu_limit` raises the default.
     """
-    compute = dataclasses.replace(MONITOR_COMPUTE, cpu_limits=cpu_limit or MONITOR_COMPUTE.cpu_limits)
+    compute = MONITOR_COMPUTE.raise_cpu_limit(max(cpu_limit, args.helper_millicores))
     scan_mounts = [scan.mount()] if args.scan else []
     # The container that compiles a tenant's code writes to the pod's /tmp.
     private_mount = {**CREDENTIAL, "readOnly": True} if args.isolation else TMP

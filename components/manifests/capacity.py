@@ -35,3 +35,5 @@ class Capacity:
     """Resources of one pod of the control plane."""
     dead_letter_pods: int
     """Number of the dead letter handler's pods."""
+    helper_millicores: int = 0
+    """Minimum CPU limit of the platform's containers in the pods of builds and schedules."""

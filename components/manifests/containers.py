@@ -6,7 +6,7 @@ therefore doubled.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from components.manifests.metadata import Manifest
@@ -27,6 +27,10 @@ class Compute:
     def times(self, pods: int) -> "Compute":
         """Return the sum for a number of pods."""
         return Compute(**{name: value * pods for name, value in vars(self).items()})
+
+    def raise_cpu_limit(self, millicores: int) -> "Compute":
+        """Return a copy whose CPU limit is at least `millicores`."""
+        return replace(self, cpu_limits=max(self.cpu_limits, millicores))
 
     def quantities(self, prefix: str) -> dict[str, str]:
         """Return the values under the keys that Knative's ConfigMaps and annotations use."""

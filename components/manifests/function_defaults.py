@@ -1,4 +1,4 @@
-"""The defaults and limits of functions that are the same in every environment."""
+"""The defaults and limits of functions that apply if no stack key sets another value."""
 
 from typing import Final
 
@@ -7,5 +7,7 @@ LIMITS: Final = ("500m", "512Mi")
 MIN_SCALE: Final = 0
 MAX_SCALE: Final = 10
 MAX_TIMEOUT_SECONDS: Final = 300
+MAX_KEEP_WARM_SECONDS: Final = 3600
+"""Knative rejects a longer period (serving, pkg/apis/autoscaling/annotation_validation.go)."""
 SOURCE_FILE_BYTES: Final = 100 * 1024 * 1024
 SOURCE_TOTAL_BYTES: Final = 256 * 1024 * 1024

@@ -6,12 +6,14 @@ the caller container receives the response. Any image that serves events can the
 
 import copy
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from components.manifests import invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
+    Compute,
+    compute_resources,
     plain_values,
     resources,
     restricted,
@@ -45,6 +47,8 @@ RECORDED_TTL_SECONDS: Final = 3600
 """The TTL of a finished Job whose result is recorded."""
 START_SECONDS: Final = 600
 """Time to schedule the pod, pull the image and start, in addition to the invocation's timeout."""
+
+_CALLER_COMPUTE: Final = Compute(cpu_requests=10, memory_requests=64, cpu_limits=100, memory_limits=128)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -179,7 +183,7 @@ def _function(args: RunArgs) -> Manifest:
     entries = [*variables(values), *variables_from(function)]
     devices = {name: str(count) for name, count in args.devices}
     limits = resources((args.cpu, args.memory), (args.cpu, args.memory))
-    base = container(function)
+    base = container(replace(function, tmp_volume=True))  # A Job gains little from starting 0.3 s sooner.
     check = {key: value for key, value in base.pop("readinessProbe").items() if not key.endswith("Threshold")}
     del base["envFrom"]
     return {
@@ -203,6 +207,6 @@ def _caller(args: RunArgs) -> Manifest:
         "image": args.monitor_image,
         "command": ["python", "-m", "monitor.caller"],
         "env": variables(values),
-        "resources": resources(("10m", "64Mi"), ("100m", "128Mi")),
+        "resources": compute_resources(_CALLER_COMPUTE.raise_cpu_limit(args.function.helper_millicores)),
         "securityContext": restricted(),
     }

@@ -5,15 +5,17 @@ A quota counts all pods in the namespace: those of functions, builds and the pla
 that share.
 """
 
+import math
+from dataclasses import replace
 from typing import Any, Final
 
-from components.manifests import acme_solver, schedule
+from components.manifests import acme_solver, function_defaults, schedule
 from components.manifests.broker import INGRESS
 from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE as MONITOR
 from components.manifests.capacity import Capacity
 from components.manifests.consumer import COMPUTE as CONSUMER
-from components.manifests.containers import Compute, compute_resources
+from components.manifests.containers import Compute, compute_resources, parse_millicores
 from components.manifests.dead_letters import COMPUTE as DEAD_LETTERS
 from components.manifests.kaniko import KEEPER_COMPUTE as COMPILER_CACHE
 from components.manifests.knative import QUEUE_PROXY
@@ -35,6 +37,36 @@ _FIXED_PODS: Final = _BROKER_PODS + 1
 """The Broker's pods and the RabbitmqSource's adapter."""
 
 
+def enlarge_capacity(
+    capacity: Capacity, *, pods: int | None, warm_pods: int, millicores: int | None
+) -> Capacity:
+    """Return default capacity with room for warm instances, and for a higher default CPU limit.
+
+    Kubernetes counts an idle pod like a busy one, and evicts none to admit another. The `warm_pods` are
+    therefore added to the functions' share. The CPU limits are derived from the number of pods, because a
+    limit reserves nothing on a node. `pods` is the operator's number, if there is one.
+    """
+    cpu_request, memory_request = function_defaults.REQUESTS
+    cpu_limit, memory_limit = function_defaults.LIMITS
+    container = Compute(
+        cpu_requests=round(parse_millicores(cpu_request)),
+        memory_requests=int(memory_request.removesuffix("Mi")),
+        cpu_limits=millicores or round(parse_millicores(cpu_limit)),
+        memory_limits=int(memory_limit.removesuffix("Mi")),
+    )
+    warm = (container + QUEUE_PROXY).times(warm_pods)
+    all_pods = capacity.pods + warm_pods if pods is None else pods
+    limits_cores = math.ceil(all_pods * (container.cpu_limits + _PROXY_SHARE) / 1000)
+    return replace(
+        capacity,
+        pods=all_pods,
+        requests_cores=capacity.requests_cores + math.ceil(warm.cpu_requests / 1000),
+        requests_gib=capacity.requests_gib + math.ceil(warm.memory_requests / 1024),
+        limits_cores=max(capacity.limits_cores + math.ceil(warm.cpu_limits / 1000), limits_cores),
+        limits_gib=capacity.limits_gib + math.ceil(warm.memory_limits / 1024),
+    )
+
+
 def platform_compute(
     capacity: Capacity, triggers: int, *, consumers: int = 0, broker: bool = True
 ) -> Compute:
@@ -49,7 +81,8 @@ def platform_compute(
     handler_pods = capacity.dead_letter_pods + 1
     base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
     if consumers:
-        base += CONSUMER.times(consumers + 1) + schedule.COMPUTE.times(schedule.RESERVED_PODS)
+        sender = schedule.COMPUTE.raise_cpu_limit(capacity.helper_millicores)
+        base += CONSUMER.times(consumers + 1) + sender.times(schedule.RESERVED_PODS)
     if broker:
         base += INGRESS.times(_BROKER_PODS) + DISPATCHER.times(triggers + capacity.functions + 1)
     return base
@@ -76,7 +109,10 @@ def resource_quota(
     and those of type NodePort are limited to what cert-manager's HTTP-01 solvers need.
     """
     platform = platform_compute(capacity, triggers, consumers=consumers, broker=broker)
-    builds = (executor + MONITOR + COMPILER_CACHE + REGISTRY_PROXY.times(isolated)).times(capacity.builds)
+    monitor, cache = (
+        helper.raise_cpu_limit(capacity.helper_millicores) for helper in (MONITOR, COMPILER_CACHE)
+    )
+    builds = (executor + monitor + cache + REGISTRY_PROXY.times(isolated)).times(capacity.builds)
     rescanner = scanned or rescanned  # one more scanner, for running images
     scanners = SCANNER.times(scanned * capacity.builds + rescanner)
     solvers = acme_solver.MAX_CONCURRENT_CHALLENGES if acme_solvers else 0

@@ -12,6 +12,8 @@ from typing import Final
 from components.manifests import invocation_history, invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
+    Compute,
+    compute_resources,
     resources,
     restricted,
     variables,
@@ -27,6 +29,7 @@ OLD, AGAIN, NEW = "old", "again", "new"
 """Containers of the functions."""
 DEADLINE_SECONDS: Final = 900
 
+_MONITOR_COMPUTE: Final = Compute(cpu_requests=50, memory_requests=64, cpu_limits=500, memory_limits=256)
 _PORTS: Final = {OLD: 18081, AGAIN: 18082, NEW: 18083}
 _SEEDS: Final = {OLD: "1", AGAIN: "2", NEW: "1"}
 """The seed determines Python's set order.
@@ -138,7 +141,7 @@ def _monitor_container(name: str, args: ReplayTestArgs, program: str, *arguments
         "name": name,
         "image": args.monitor_image,
         "command": ["python", "-m", f"monitor.trial.{program}", *arguments],
-        "resources": resources(("50m", "64Mi"), ("500m", "256Mi")),
+        "resources": compute_resources(_MONITOR_COMPUTE.raise_cpu_limit(args.new.helper_millicores)),
         "securityContext": restricted(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }

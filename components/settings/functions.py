@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
+from components.manifests import function_defaults
 from components.manifests.function_connections import Connection
 from components.manifests.invocation_history import HistorySettings, parse_masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
@@ -26,6 +27,8 @@ KEEP: Final = "keep"
 _NONE: Final = "none"
 _OTHER_TENANTS: Final = "*"
 _DEFAULT_PUBLIC_INSTANCES: Final = 100
+_MAX_HELPER_MILLICORES: Final = 1000
+"""The platform's programs start in one thread, so they cannot use more than one core."""
 
 
 def _header(value: str) -> str:
@@ -67,7 +70,7 @@ def _networks(value: str) -> tuple[str, ...]:
 class FunctionSettings(Group):
     """Environment-level defaults for fields that a function's specification omits.
 
-    The defaults for memory, CPU and scale are in `components/manifests/function_defaults.py`. None or an
+    The other defaults for resources and scale are in `components/manifests/function_defaults.py`. None or an
     empty value selects the control plane's default.
     """
 
@@ -80,6 +83,31 @@ class FunctionSettings(Group):
     `kubernetes.podspec-nodeselector: enabled` in Knative's `config-features`.
 
     Default: any node.
+    """
+    limits_millicores: int | None = setting(
+        values.within(500, 4000), None, variable="FUNCTION_LIMITS_MILLICORES"
+    )
+    """CPU limit in millicores of functions that do not set their own. A higher limit shortens cold starts.
+
+    Up to 1000, it also raises the limits of the platform's containers in Jobs, schedules, replay tests and
+    builds. Requests do not change. The default of `quotaLimitsCores` is adjusted to match. `kn-lambda env up`
+    and `env new` set it to `1000` for a new stack.
+
+    Default: `500`.
+    """
+    keep_warm_seconds: int = setting(
+        values.within(0, function_defaults.MAX_KEEP_WARM_SECONDS), 0, variable="FUNCTION_KEEP_WARM_SECONDS"
+    )
+    """Default of `spec.scaling.keepWarmSeconds` for web functions outside temporary stages.
+
+    Unless it is 0, the defaults of the namespace quota grow by one instance for each of `quotaFunctions`.
+    `kn-lambda env up` and `env new` set it to `300` for a new stack.
+    """
+    tmp_volume: bool = setting(values.flag, True, variable="FUNCTION_TMP_VOLUME")
+    """Whether a function's `/tmp` is a volume, and its root file system is read-only.
+
+    With `false`, instances start about 0.3 seconds sooner. Their root file system is then writable, and
+    `/tmp` is emptied when a container restarts.
     """
     rollout_steps: tuple[int, ...] = setting(values.percents, (), variable="ROLLOUT_STEPS")
     """Default canary steps: the percentages of traffic that a new revision receives once it is ready.
@@ -258,6 +286,19 @@ class FunctionSettings(Group):
     Type: list of `number` or `tenant=number`.
     Default: `100`.
     """
+
+    @property
+    def cpu_limit(self) -> str:
+        """The default CPU limit of functions, as a Kubernetes quantity in its canonical form."""
+        if self.limits_millicores is None:
+            return function_defaults.LIMITS[0]
+        cores, rest = divmod(self.limits_millicores, 1000)
+        return f"{self.limits_millicores}m" if rest else str(cores)
+
+    @property
+    def helper_millicores(self) -> int:
+        """Minimum CPU limit of the platform's containers in Jobs, schedules, replay tests and builds."""
+        return min(self.limits_millicores or 0, _MAX_HELPER_MILLICORES)
 
     @property
     def needs_certificates(self) -> bool:

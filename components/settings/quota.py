@@ -5,9 +5,11 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from components.manifests.capacity import Capacity
+from components.manifests.quota import enlarge_capacity
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.fields import Group, setting
+from components.settings.functions import FunctionSettings
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,11 +23,19 @@ class QuotaSettings(Group):
     requests_gib: int | None = setting(values.count, None)
     """Total memory requests of all functions, in GiB."""
     limits_cores: int | None = setting(values.count, None)
-    """Total CPU limits of all functions, in cores."""
+    """Total CPU limits of all functions, in cores.
+
+    With `functionLimitsMillicores` or `functionKeepWarmSeconds`, the default is enough for `quotaPods`
+    instances.
+    """
     limits_gib: int | None = setting(values.count, None)
     """Total memory limits of all functions, in GiB."""
     pods: int | None = setting(values.count, None)
-    """Maximum number of function pods."""
+    """Maximum number of function pods.
+
+    With `functionKeepWarmSeconds`, the default grows by `quotaFunctions`, and the defaults of the requests
+    and limits grow to match.
+    """
     functions: int | None = setting(values.count, None)
     """Maximum number of functions, including idle ones. With Triggers, each has a dispatcher pod.
 
@@ -36,15 +46,25 @@ class QuotaSettings(Group):
     volume_claims: int | None = setting(values.count, None)
     """Maximum number of PersistentVolumeClaims."""
 
-    def capacity(self, environment: str) -> Capacity | None:
+    def capacity(self, environment: str, functions: FunctionSettings) -> Capacity | None:
         """Return the environment's quota, or None in `local`, which does not enforce one."""
         row = CAPACITIES.get(environment)
+        if row is None:
+            return None
+        if functions.keep_warm_seconds or functions.limits_millicores:
+            warm_pods = row.functions if self.functions is None else self.functions
+            row = enlarge_capacity(
+                row,
+                pods=self.pods,
+                warm_pods=warm_pods if functions.keep_warm_seconds else 0,
+                millicores=functions.limits_millicores,
+            )
         overrides = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
-        return dataclasses.replace(row, **overrides) if row else None
+        return dataclasses.replace(row, helper_millicores=functions.helper_millicores, **overrides)
 
-    def problems(self, environment: str) -> list[str]:
+    def compare_requests(self, environment: str, functions: FunctionSettings) -> list[str]:
         """Reject requests above the limits, defaults included."""
-        effective = self.capacity(environment) or self
+        effective = self.capacity(environment, functions) or self
         errors = []
         for unit, title in (("cores", "Cores"), ("gib", "Gib")):
             request, limit = (getattr(effective, f"{kind}_{unit}") for kind in ("requests", "limits"))

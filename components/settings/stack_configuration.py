@@ -258,7 +258,7 @@ class PlatformSettings(Group):
     @property
     def capacity(self) -> Capacity | None:
         """The environment's quota, or None in `local`, which does not enforce one."""
-        quota = self.quota.capacity(self.environment)
+        quota = self.quota.capacity(self.environment, self.functions)
         return self.service.applied(quota) if quota else None
 
     @property
@@ -327,6 +327,8 @@ class PlatformSettings(Group):
                 parsed[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
         top_level = parsed[""]
         groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
+        if not {"quota", "functions"} & invalid_groups:
+            problems += groups["quota"].compare_requests(environment, groups["functions"])
         for name, group in groups.items():
             problems += [] if name in invalid_groups else group.problems(environment)
         own_secrets = explicit["functions"].get("own_secrets")

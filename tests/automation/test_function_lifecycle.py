@@ -157,6 +157,7 @@ def test_revision_with_durable_runs_keeps_tag(world):
     ({"jobs": JobLimits()}, "spec.jobs", False),
     ({"configuration": Configuration(connections=("orders-db",))}, "spec.connections", True),
     ({"configuration": Configuration(http=True)}, "spec.http", True),
+    ({"configuration": Configuration(keep_warm_seconds=0)}, "spec.scaling.keepWarmSeconds", True),
     ({"configuration": Configuration(max_scale=3)}, "", False),
 )
 async def test_new_features_wait_for_upgrade_to_finish(fields, held, by_both, world):

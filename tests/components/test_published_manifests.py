@@ -88,7 +88,8 @@ class TestInstallers:
             (knative,) = installers[f"platform-backing-knative-{part}"]
             for workload in knative["spec"]["workloads"]:
                 container = released[workload["name"]]
-                assert all(item["container"] == container for item in workload.get("resources", ()))
+                overrides = (*workload.get("resources", ()), *workload.get("env", ()))
+                assert all(item["container"] == container for item in overrides)
 
 
 def test_releases_that_share_a_service_account_have_one_minor_version():

@@ -141,8 +141,11 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
     assert new == {
         **shipped,
         "knative-lambda:eventingSharedTriggers": "true",
+        "knative-lambda:functionKeepWarmSeconds": "300",
+        "knative-lambda:functionLimitsMillicores": "1000",
         "knative-lambda:functionLoopDetection": "true",
         "knative-lambda:knativeEventingMinimal": "true",
+        "knative-lambda:knativeProbeMilliseconds": "50",
         "knative-lambda:parserStartReply": "false",
         "knative-lambda:registryUnusedImageMinutes": "1440",
         "knative-lambda:serviceDeployManagesTokens": "false",

@@ -160,7 +160,9 @@ FIELDS: Final = {
         "resources: {requests: {cpu: 250m, memory: 256Mi}}",
     ),
     "resources.limits": Field(
-        "`cpu: {}`, `memory: {}`".format(*FunctionArgs.limits), "resources: {limits: {cpu: '1', memory: 1Gi}}"
+        "`cpu: {}`, `memory: {}`; the stack key `functionLimitsMillicores` raises the CPU limit, "
+        "to `1` in a new stack".format(*FunctionArgs.limits),
+        "resources: {limits: {cpu: '1', memory: 1Gi}}",
     ),
     "scaling": Field("see the fields below", "scaling: {minReplicas: 1, maxReplicas: 5}"),
     **_scalar(
@@ -172,6 +174,13 @@ FIELDS: Final = {
     ),
     **_scalar("scaling.targetConcurrency", "scaling: {targetConcurrency: 5}"),
     **_scalar("scaling.scaleDownDelaySeconds", "scaling: {scaleDownDelaySeconds: 300}"),
+    **_scalar(
+        "scaling.keepWarmSeconds",
+        "scaling: {keepWarmSeconds: 600}",
+        "handlers.md#keep-an-instance-warm",
+        default="`functionKeepWarmSeconds` for web functions outside previews (`300` in a new stack); "
+        "otherwise `0`",
+    ),
     **_scalar(
         "scaling.targetBurstCapacity",
         "scaling: {targetBurstCapacity: 0}",

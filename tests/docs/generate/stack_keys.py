@@ -104,6 +104,11 @@ SECTIONS = (
         "gate|drift",
         "See [Approvals](../guides/approvals.md) for examples.",
     ),
+    Section(
+        "Cold starts",
+        "function(KeepWarm|Limits|Tmp)",
+        "See [Reduce cold starts](../operations/cold-starts.md) for their cost and their limits.",
+    ),
     Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
