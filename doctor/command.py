@@ -31,6 +31,7 @@ from doctor import (
     tenant_isolation,
     token_creators,
     volumes,
+    warm_instances,
 )
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -58,6 +59,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
         target, operators.required_kinds(manifests), operators.find_owned(manifests)
     ),
     capacity.SUBJECT: capacity.check_capacity,
+    warm_instances.SUBJECT: warm_instances.check,
     placement.SUBJECT: placement.check_placement,
     nodes.RUNTIME: nodes.check_runtime,
     nodes.AUTOPILOT: nodes.check_autopilot,
