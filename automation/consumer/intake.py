@@ -6,7 +6,6 @@ an event waits for its slot where it is.
 """
 
 import asyncio
-import contextlib
 import itertools
 from collections import Counter
 from typing import Final
@@ -26,11 +25,15 @@ _DIRECT_SHARE: Final = 0.8
 
 The rest keeps the queue moving while those hang.
 """
+_WAITING_SHARE: Final = 0.1
+"""The share of that count that may wait for a slot, apart from the events of full backlogs."""
+_LONG_BACKLOG_SHARE: Final = 0.5
 _FAST_PER_SECOND: Final = 100
 _FAST_WAIT_SECONDS: Final = 3.0
-"""An event of a full backlog waits this long for a subscriber that is this fast, instead of overflowing.
+"""An event of a long backlog waits this long for a subscriber that is this fast.
 
-Moving events is faster than delivering them. After an outage, most would otherwise become dead letters.
+Passing through a backlog takes CPU time that the subscriber's deliveries need during overload. Moving events
+is also faster than delivering them, so after an outage, most would otherwise overflow.
 """
 MAX_TRANSIT_BYTES: Final = 16 * 2**20
 """Reading pauses while this much is neither being delivered nor stored in another queue."""
@@ -47,6 +50,7 @@ class Intake:
         self._deliveries = deliveries
         self._tasks = tasks
         self._direct_counts = Counter[str]()
+        self._waiting_count = 0
         self._transit_bytes = 0
         self._unstarted: list[tuple[AmqpConnection, int]] | None = None
         self._connection: AmqpConnection | None = None
@@ -140,7 +144,7 @@ class Intake:
                 (not target.needs_leader or self.is_leader())
                 and self._direct_counts[received.queue] < _DIRECT_SHARE * self._replica.config.prefetch
                 and deliveries.memory.has_room(target.subscriber, len(message.body))
-                and await self._acquire_slot(target, len(message.body))
+                and await self._acquire_slot(received, target)
             ):
                 return target
             try:
@@ -151,18 +155,29 @@ class Intake:
                 await deliveries.outbox.pause(error, failures)
         return None
 
-    async def _acquire_slot(self, target: Target, size_bytes: int) -> bool:
+    async def _acquire_slot(self, received: Received, target: Target) -> bool:
         slots, name = self._deliveries.slots, target.subscriber.name
         if slots.try_acquire(name, target.limit):
             return True
-        backlog = self._replica.backlogs.by_name.get(name)
-        is_full = backlog is not None and backlog.is_full and size_bytes <= large_payloads.SHORT_BYTES
-        if is_full and slots.releases_per_second(name) >= _FAST_PER_SECOND:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_FAST_WAIT_SECONDS):
-                    await slots.acquire(name, target.limit)
-                return True
-        return False
+        if not self._may_wait(received, name):
+            return False
+        self._waiting_count += 1
+        try:
+            async with asyncio.timeout(_FAST_WAIT_SECONDS):
+                await slots.acquire(name, target.limit)
+        except TimeoutError:
+            return False
+        finally:
+            self._waiting_count -= 1
+        return True
+
+    def _may_wait(self, received: Received, subscriber: str) -> bool:
+        config, backlog = self._replica.config, self._replica.backlogs.by_name.get(subscriber)
+        is_fast = self._deliveries.slots.releases_per_second(subscriber) >= _FAST_PER_SECOND
+        if not (backlog and is_fast) or len(received.message.body) > large_payloads.SHORT_BYTES:
+            return False
+        is_long = backlog.size_bytes > _LONG_BACKLOG_SHARE * config.backlog_bytes
+        return backlog.is_full or (is_long and self._waiting_count < _WAITING_SHARE * config.prefetch)
 
     async def _defer(self, received: Received, target: Target) -> bool:
         """Move an event towards its backlog. Return False if that has no room."""

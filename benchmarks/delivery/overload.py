@@ -26,7 +26,7 @@ from components.manifests.function import START_EVENT, start_source
 FACTOR: Final = 3
 BACKLOG_BYTES: Final = 2 * 2**20
 """A backlog of the default size would take minutes to fill."""
-_ROUNDS: Final = 3
+_ROUNDS: Final = 5
 _CONNECTIONS: Final = 128
 _STALLED_SECONDS: Final = 30
 """If no event runs for this long, the remaining ones count as lost."""

@@ -24,7 +24,8 @@ from automation.consumer.messages import event_attributes
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.dead_letters.rabbitmq_connections import Server
-from tests.automation.consumer.test_consumer import ROUTES, create_replica, message, process
+from components.manifests.consumer import PREFETCH
+from tests.automation.consumer.test_consumer import ROUTES, message, process
 from tests.tinyserver import Response, TinyServer
 
 pytestmark = pytest.mark.virtual_clock
@@ -214,34 +215,43 @@ async def test_function_settings_expire(first_response, seconds, concurrency, re
     assert http.request.await_count == reads
 
 
+FULL = {"is_full": True, "is_overflowing": True}
+LONG = {"size_bytes": CONFIG.backlog_bytes * 0.6}
+
+
 @pytest.mark.parametrize(
-    ("events_per_second", "free_after_seconds", "outcome", "seconds"),
+    ("backlog", "events_per_second", "free_after_seconds", "delivered", "seconds"),
     [
-        pytest.param(100, 1, "deliver", 1, id="fast"),
-        pytest.param(100, 10, "dead_letter", 3, id="no longer fast"),
-        pytest.param(99, 1, "dead_letter", 0, id="slow"),
+        pytest.param(FULL, 100, 1, 30, 1, id="full"),
+        pytest.param(FULL, 100, 10, 0, 3, id="no longer fast"),
+        pytest.param(FULL, 99, 1, 0, 0, id="slow"),
+        pytest.param(LONG, 100, 1, 25, 1, id="long"),
+        pytest.param({"size_bytes": CONFIG.backlog_bytes * 0.4}, 100, 1, 0, 0, id="short"),
     ],
 )
-async def test_event_of_a_full_backlog_waits_only_for_a_fast_subscriber(
-    events_per_second, free_after_seconds, outcome, seconds
+async def test_events_wait_only_for_a_fast_subscriber_with_a_long_backlog(
+    backlog, events_per_second, free_after_seconds, delivered, seconds
 ):
-    replica, tasks = create_replica(replace(ROUTES, service_types=frozenset()), Mock()), MessageTasks()
-    deliveries = Deliveries(replica)
-    deliveries.deliver, deliveries.dead_letter = AsyncMock(), AsyncMock()
-    (destination,) = replica.config.routes.destinations(event_attributes(message()))
+    config = replace(CONFIG, routes=replace(ROUTES, service_types=frozenset()), prefetch=PREFETCH)
+    replica, tasks = Replica(Mock(), config, Mock()), MessageTasks()
+    replica.publisher, deliveries = AsyncMock(), Deliveries(replica)
+    (destination,) = config.routes.destinations(event_attributes(message()))
     target = await deliveries.resolve(destination)
-    replica.backlogs.replace([Backlog(subscriber=target.subscriber, is_full=True, is_overflowing=True)])
+    replica.backlogs.replace([Backlog(subscriber=target.subscriber, **backlog)])
     slots, name = deliveries.slots, target.subscriber.name
+    deliveries.deliver = AsyncMock(side_effect=lambda *arguments: slots.release(name))
     for _ in range(events_per_second):
         slots.try_acquire(name, target.limit)
         slots.release(name)
     while slots.try_acquire(name, target.limit):
         pass
     asyncio.get_running_loop().call_later(free_after_seconds, slots.release, name)
-    started_at = time.monotonic()
+    intake, started_at = Intake(replica, deliveries, tasks), time.monotonic()
 
-    Intake(replica, deliveries, tasks).start(Received(Mock(closed=asyncio.Future()), "events", 7, message()))
+    for tag in range(30):
+        intake.start(Received(Mock(closed=asyncio.Future()), "events", tag, message()))
     await asyncio.wait(tasks.running)
 
     assert time.monotonic() - started_at == pytest.approx(seconds, abs=0.1)
-    assert [step for step in ("deliver", "dead_letter") if getattr(deliveries, step).called] == [outcome]
+    assert deliveries.deliver.await_count == delivered
+    assert replica.publisher.publish.await_count == 30 - delivered
