@@ -115,9 +115,10 @@ func run(start func(port int) (Application, error)) int {
 		}
 		respond = replayer.wrap(respond)
 	}
-	server := newServer(listener, settings, guard.admit, respond)
 	age := ageSeconds()
 	app.metrics.ready(age)
+	records.setStart(age)
+	server := newServer(listener, settings, guard.admit, respond)
 	logger("wrapper").Info("ready", "handler", settings.handler, "port", port, "start_ms", math.Round(age*1000))
 	return shutDown(app, server, started.Stop, awaitShutdown(signals, stop))
 }

@@ -71,7 +71,8 @@ func (b *recordBatch) lost() int {
 }
 
 func (b *recordBatch) encode() []byte {
-	header := fmt.Appendf(nil, `{"id":%q,"invocations":%d,"start_events":%d,"dropped":%d,"failed":%d,"samples":%d}`,
+	header := fmt.Appendf(nil,
+		`{"id":%q,"invocations":%d,"start_events":%d,"dropped":%d,"failed":%d,"samples":%d,"reports_start":true}`,
 		newID(), b.invocations, b.startEvents, b.dropped, len(b.failed.lines), len(b.samples.lines))
 	return bytes.Join(slices.Concat([][]byte{header}, b.failed.lines, b.samples.lines, b.succeeded.lines), []byte{'\n'})
 }
@@ -79,6 +80,8 @@ func (b *recordBatch) encode() []byte {
 // recordSender sends one instance's records.
 type recordSender struct {
 	url, pod string
+	// startField is set before the first invocation, whose record includes it.
+	startField string
 	// client has its own transport, because outgoing_requests.go and the function can replace the default one.
 	client         http.Client
 	lock           sync.Mutex
@@ -106,12 +109,19 @@ func newRecordSender(getenv func(string) string) *recordSender {
 	return s
 }
 
+// setStart notes that the instance is ready now. A compiled program has no imports to report.
+func (s *recordSender) setStart(initSeconds float64) {
+	if s != nil {
+		s.startField = fmt.Sprintf(`,"start":{"ready_at":%d,"init_ms":%.0f}`, time.Now().UnixMilli(), initSeconds*1000)
+	}
+}
+
 // add records the end of an invocation. For a failure, it waits until the record has arrived. web is nil for an event.
 func (s *recordSender) add(c *invocation, out outcome, web *httpLogFields) {
 	if s == nil {
 		return
 	}
-	line := encodeRecord(c, out, web)
+	line := s.encodeRecord(c, out, web)
 	_, isReaddressed := c.event.attributes["invocation"]
 	s.lock.Lock()
 	defer s.lock.Unlock()
@@ -134,13 +144,16 @@ func (s *recordSender) add(c *invocation, out outcome, web *httpLogFields) {
 	}
 }
 
-func encodeRecord(c *invocation, out outcome, web *httpLogFields) []byte {
+func (s *recordSender) encodeRecord(c *invocation, out outcome, web *httpLogFields) []byte {
 	line := strconv.AppendInt(append(make([]byte, 0, 320), `{"at":`...), time.Now().UnixMilli(), 10)
 	line = strconv.AppendFloat(append(line, `,"ms":`...), milliseconds(out.duration), 'f', -1, 64)
 	line = appendString(append(line, `,"event":{"id":`...), c.event.attribute("id"))
 	line = appendString(append(line, `,"source":`...), c.event.attribute("source"))
 	line = appendString(append(line, `,"type":`...), c.event.attribute("type"))
 	line = appendString(append(line, `},"correlation_id":`...), c.correlationID)
+	if c.coldStart {
+		line = append(line, s.startField...)
+	}
 	if web != nil {
 		request := web.Method + " " + web.Path
 		if request = request[:min(len(request), maxRequestCharacters)]; out.failure == nil {

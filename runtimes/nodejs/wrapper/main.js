@@ -12,6 +12,7 @@ const fs = require('node:fs');
 const path = require('node:path');
 const { App } = require('./routes');
 const handlers = require('./handlers');
+const importTimes = require('./import_times');
 const { InvocationRecorder, readRecordingSettings } = require('./kept_calls');
 const logs = require('./logs');
 const { Guard } = require('./public_requests');
@@ -44,9 +45,7 @@ async function main() {
   if (recording?.requests) require('./outgoing_requests').startRecording(() => app?.invoker.current()?.context);
   const replayPath = process.env.KNATIVE_LAMBDA_TRIAL;
   const replayer = replayPath && new (require('./outgoing_requests').RequestReplayer)(replayPath);
-  const load = settings.web ? handlers.loadForWeb : handlers.load;
-  const isServer = settings.web && settings.handler === 'Procfile';
-  let handler = await (isServer ? require('./own_server').startServer(settings) : load(settings.handler, code));
+  let handler = await loadHandler(settings, code);
   if (settings.durable !== 'false') handler = require('./durable_checks').withReplayChecks(handler, settings.handler, code);
   process.exit = rejectExit;
   let stop;
@@ -65,11 +64,22 @@ async function main() {
   process.on('uncaughtException', (error) => app.uncaught(error));
   process.on('unhandledRejection', (error) => app.rejected(error));
   app.metrics.ready(performance.now() / 1000);
+  records.sender?.setStart(performance.now(), importTimes.measured);
   logs.write('info', 'wrapper', 'ready', { handler: handler.name, port, start_ms: Math.round(performance.now()) });
   app.watch();
   const signal = await stopped;
   const waitForCleanup = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : handler.end?.(milliseconds));
   exit(await drain(app, server, tracer, settings.drainSeconds, waitForCleanup));
+}
+
+/** Load the handler or start the project's own server, and measure its imports. */
+function loadHandler(settings, code) {
+  if (settings.web && settings.handler === 'Procfile') {
+    return importTimes.collectFromChildren((variables) => require('./own_server').startServer(settings, variables));
+  }
+  const stopTiming = importTimes.startTiming((time) => importTimes.measured.push(time));
+  const load = settings.web ? handlers.loadForWeb : handlers.load;
+  return load(settings.handler, code).finally(stopTiming);
 }
 
 /** Return the function's folder. In a monorepo, .funcfolder names it. */

@@ -29,15 +29,15 @@ const HOP_BY_HOP_HEADERS = /^(?:connection|expect|keep-alive|transfer-encoding|u
 const SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; ';
 const exit = process.exit.bind(process);
 
-/** Start the server and return it once it listens. Its `end` stops it. Rejects with HandlerError. */
-async function startServer(settings) {
+/** Start the server with additional variables, and return it once it listens. Its `end` stops it. Rejects with HandlerError. */
+async function startServer(settings, variables) {
   const assignedPort = await assignPort();
   const command = readCommand().replace(PORT_OPTION, (option, name, port) => (Number(port) === settings.port ? name + assignedPort : option));
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
   const PATH = [process.env.PATH, ...workspaceBinFolders(), path.dirname(process.execPath)].join(path.delimiter);
   const NODE_OPTIONS = `--require ${JSON.stringify(path.join(__dirname, 'preload.js'))} ${process.env.NODE_OPTIONS ?? ''}`;
-  const env = { ...process.env, NODE_OPTIONS, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
+  const env = { ...process.env, ...variables, NODE_OPTIONS, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL_PREFIX + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
   const { port, reason } = await waitUntilListening(child, assignedPort, command);
   if (reason) throw new HandlerError(`\`${command}\` ${reason}; it must listen on the port in $PORT`, { cause: new Error(reason) });

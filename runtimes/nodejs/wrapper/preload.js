@@ -1,13 +1,16 @@
 'use strict';
 // Preloaded into a project's own server. Its sockets then report the client instead of the wrapper, and `knLambda.emit`
-// links events to the current request.
+// links events to the current request. Its imports are measured.
 
 const { AsyncLocalStorage } = require('node:async_hooks');
 const { subscribe } = require('node:diagnostics_channel');
 const { reportClient } = require('./clients');
+const { FILE_VARIABLE, reportToFile } = require('./import_times');
 const { ATTRIBUTES_HEADER, defineGlobal } = require('./publishing');
 
 const currentHeader = new AsyncLocalStorage();
+
+if (process.env[FILE_VARIABLE]) reportToFile(process.env[FILE_VARIABLE]);
 
 defineGlobal(() => {
   const header = currentHeader.getStore();

@@ -18,6 +18,7 @@ const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 8000;
 const CLOSE_MS = 3000;
 const MAX_REQUEST_CHARACTERS = 200;
+const MAX_IMPORTS = 5;
 const INVALID_BATCH_STATUSES = [400, 413];
 
 /** The latest lines that fit into a size. */
@@ -59,13 +60,14 @@ class Batch {
   encode() {
     const { invocations, startEvents, dropped, failed, samples } = this;
     const counts = { invocations, start_events: startEvents, dropped, failed: failed.lines.length, samples: samples.lines.length };
-    return Buffer.from([JSON.stringify({ id: randomUUID(), ...counts }), ...this.records].join('\n'));
+    return Buffer.from([JSON.stringify({ id: randomUUID(), ...counts, reports_start: true }), ...this.records].join('\n'));
   }
 }
 
 /** Sends one instance's records. It does not throw, and does not keep the process alive. */
 class RecordSender {
   #request;
+  #start;
   #batch = new Batch();
   #sending = null;
   #isAvailable = true; // false from a failed or slow request until the next successful one
@@ -83,12 +85,26 @@ class RecordSender {
     this.#run();
   }
 
+  /** Note that the instance is ready now. The record of its first invocation describes the start. */
+  setStart(initMs, imports) {
+    const totals = new Map();
+    for (const [name, ms] of imports) totals.set(name, (totals.get(name) ?? 0) + Math.round(ms));
+    const slowestFirst = [...totals].sort(([, first], [, second]) => second - first);
+    this.#start = {
+      ready_at: Date.now(),
+      init_ms: Math.round(initMs),
+      imports_ms: slowestFirst.reduce((sum, [, ms]) => sum + ms, 0),
+      imports: Object.fromEntries(slowestFirst.slice(0, MAX_IMPORTS)),
+    };
+  }
+
   /**
    * Record the end of an invocation. `http` holds the method, path and status of a web request. For a failure, return a
    * promise for which the response must wait.
    */
-  add({ event: { id, source, type, extensions }, correlationId, trace }, ms, failure, http) {
+  add({ event: { id, source, type, extensions }, correlationId, trace, coldStart }, ms, failure, http) {
     const record = { at: Date.now(), ms, event: { id, source, type }, correlation_id: correlationId };
+    if (coldStart) record.start = this.#start;
     if (http) record.request = `${http.method} ${http.path}`.slice(0, MAX_REQUEST_CHARACTERS) + (failure ? '' : ` ${http.status}`);
     if (extensions?.causationid) record.causation_id = extensions.causationid;
     if (trace.traceId) record.trace_id = trace.traceId;

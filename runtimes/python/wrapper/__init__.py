@@ -16,7 +16,7 @@ Modules, lowest layer first:
 - Publishing: `publishing` (`emit`), and `preload/kn_lambda` (the package that functions import).
 - Durable functions: `durable`, `durable_calls`, `durable_checks` (replays without side effects).
 - Telemetry: `metrics`, `tracing`, `records` (sends invocation records), and `kept_calls` (samples with event
-  data) with `masks`, `text_search` and `outgoing_requests`.
+  data) with `masks`, `text_search` and `outgoing_requests`, and `import_times` (slow imports).
 - Serving: `routes`, `request_origins` (internal or public), `public_requests` (admission), `shutdown`,
   `main`.
 

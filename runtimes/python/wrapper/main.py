@@ -12,7 +12,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from . import handlers, logs, records, shutdown
+from . import handlers, import_times, logs, records, shutdown
 from .http11 import Request, Response
 from .kept_calls import InvocationRecorder, read_recording_settings
 from .main_thread import MainThread
@@ -67,15 +67,20 @@ def main() -> int:
 
 
 def _load_handler(settings: Settings, code: str) -> handlers.Handler:
-    if not settings.web:
-        return handlers.load(settings.handler, code)
-    if settings.handler == "Procfile":
+    if settings.web and settings.handler == "Procfile":
         from .own_server import start_server
 
-        return start_server(settings)
-    from .applications import adapt_application  # Imported lazily.
+        with import_times.collect_from_children() as variables:
+            return start_server(settings, variables)
+    stop_timing = import_times.start_timing(import_times.measured.extend)
+    try:
+        if not settings.web:
+            return handlers.load(settings.handler, code)
+        from .applications import adapt_application  # Imported lazily.
 
-    return handlers.load(settings.handler, code, adapt_application)
+        return handlers.load(settings.handler, code, adapt_application)
+    finally:
+        stop_timing()
 
 
 def _is_temporary(cause: BaseException | None) -> bool:
@@ -154,11 +159,11 @@ def _serve(
         for signal_number in (signal.SIGTERM, signal.SIGINT)
     }
     server.stop_on(function_handlers)
-    app.metrics.ready(_age_seconds())
-    _log.info(
-        "ready",
-        extra={"handler": handler.name, "port": server.port, "start_ms": round(_age_seconds() * 1000)},
-    )
+    age = _age_seconds()
+    app.metrics.ready(age)
+    if records.sender:
+        records.sender.set_start(age, import_times.measured)
+    _log.info("ready", extra={"handler": handler.name, "port": server.port, "start_ms": round(age * 1000)})
 
     def serve() -> int:
         app.start_watchers()

@@ -53,8 +53,8 @@ _SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 
 _log = logging.getLogger("wrapper")
 
 
-def start_server(settings: Settings) -> Application:
-    """Start the server, and return it once it is listening. Raises HandlerError."""
+def start_server(settings: Settings, variables: Mapping[str, str]) -> Application:
+    """Start the server with additional variables, and return it once it is listening. Raises HandlerError."""
     command = _read_command()
     port = assign_port(os.environ)
     command = re.sub(rf"{_PORT_OPTION}{settings.port}\b", rf"\g<1>{port}", command)
@@ -75,6 +75,7 @@ def start_server(settings: Settings) -> Application:
             env={
                 **defaults,
                 **os.environ,
+                **variables,
                 "PATH": path,
                 "PYTHONPATH": python_path,
                 "HOST": "127.0.0.1",

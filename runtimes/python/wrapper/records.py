@@ -15,7 +15,7 @@ import os
 import socket
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from json.encoder import encode_basestring_ascii as quoted
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +38,7 @@ MIN_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.5, 8.0
 CLOSE_SECONDS = 3.0
 """How long the last batches may delay shutdown."""
 MAX_REQUEST_CHARACTERS = 200
+MAX_IMPORTS = 5
 _INVALID_BATCH_STATUSES = (400, 413)
 """A retry cannot fix these. Others are retried: an earlier release responds with 404 during an upgrade."""
 
@@ -90,6 +91,7 @@ class _Batch:
             "dropped": self.dropped,
             "failed": len(self.failed.lines),
             "samples": len(self.samples.lines),
+            "reports_start": True,
         }
         return "\n".join((json.dumps(header), *self.records)).encode()
 
@@ -102,6 +104,7 @@ class RecordSender:
         self._headers = {"Content-Type": "application/jsonl", "Knative-Lambda-Pod": pod}
         self._connection: http.client.HTTPConnection | None = None
         self._path = ""
+        self._start_field = ""
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._batch = _Batch()
@@ -111,14 +114,27 @@ class RecordSender:
         self._is_closing = False
         threading.Thread(target=self._run, name="records", daemon=True).start()
 
+    def set_start(self, init_seconds: float, imports: Iterable[tuple[str, float]]) -> None:
+        """Note that the instance is ready now. The record of its first invocation describes the start."""
+        totals = collections.Counter[str]()
+        for package, ms in imports:
+            totals[package] += round(ms)
+        start = {
+            "ready_at": int(time.time() * 1000),
+            "init_ms": round(init_seconds * 1000),
+            "imports_ms": totals.total(),
+            "imports": dict(totals.most_common(MAX_IMPORTS)),
+        }
+        self._start_field = f',"start":{json.dumps(start)}'
+
     def add(
         self, context: Context, ms: float, failure: Failure | None, http: Mapping[str, Any] | None = None
     ) -> None:
         """Record the end of an invocation. `http` has the method, path and status of a web request."""
-        event, optional_fields = context.event, ""
+        event, optional_fields = context.event, self._start_field if context.cold_start else ""
         if http:
             request = f"{http['method']} {http['path']}"[:MAX_REQUEST_CHARACTERS]
-            optional_fields = ',"request":' + quoted(request if failure else f"{request} {http['status']}")
+            optional_fields += ',"request":' + quoted(request if failure else f"{request} {http['status']}")
         if cause := event.extensions.get("causationid"):
             optional_fields += f',"causation_id":{quoted(cause)}'
         if context.trace.trace_id:

@@ -3,8 +3,8 @@
 `own_server` puts this folder on PYTHONPATH, so Python imports this module at startup. It corrects the WSGI
 environ or the ASGI scope where each server creates it. The wrapper has checked the forwarding headers.
 
-It also keeps the invocation's event attributes for `kn_lambda.emit`, in the request's thread or task, and
-lets the server bind its reserved port.
+It also keeps the invocation's event attributes for `kn_lambda.emit`, in the request's thread or task, lets
+the server bind its reserved port, and measures its imports.
 """
 
 import contextvars
@@ -105,6 +105,15 @@ def _allow_binding_reserved_port(port: str) -> None:
     socket.socket.bind = bind  # type: ignore[assignment, method-assign]
 
 
+def _report_import_times(path: str) -> None:
+    """Load the wrapper's `import_times` by its path, because the wrapper is not importable here."""
+    file = os.path.join(os.path.dirname(os.path.dirname(__file__)), "import_times.py")
+    spec = importlib.util.spec_from_file_location("import_times", file)
+    if spec and spec.loader:
+        spec.loader.exec_module(module := importlib.util.module_from_spec(spec))
+        module.report_to_file(path)
+
+
 def _run_shadowed_module() -> None:
     """Run the sitecustomize module of the project or the system, which this one hides."""
     folders = [folder for folder in sys.path if folder != os.path.dirname(__file__)]
@@ -117,4 +126,6 @@ sys.path += filter(None, os.environ.get("KNATIVE_LAMBDA_SHARED_FOLDERS", "").spl
 sys.meta_path.insert(0, _ServerFinder())
 if os.environ.get("KUBERNETES_SERVICE_HOST", "") in ("", "127.0.0.1"):  # see own_server._is_local
     _allow_binding_reserved_port(os.environ.get("PORT", ""))
+if os.path.exists(_import_times_file := os.environ.get("KNATIVE_LAMBDA_IMPORT_TIMES", "")):
+    _report_import_times(_import_times_file)
 _run_shadowed_module()
