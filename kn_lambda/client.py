@@ -186,11 +186,16 @@ class Service:
         except CommandError:
             return []
 
-    def wait_for_change(self, path: str, previous: Response, seconds: int = 30) -> Response:
+    def wait_for_change(
+        self, path: str, previous: Response, seconds: int = 30, query: Mapping[str, str] | None = None
+    ) -> Response:
         """Return the response at a path once it differs from `previous`, or 304 after `seconds`."""
         etag = previous.headers.get("etag", "")
         return self.request(
-            "GET", path, query={"wait": seconds}, headers={"If-None-Match": etag} if etag else {}
+            "GET",
+            path,
+            query={**(query or {}), "wait": seconds},
+            headers={"If-None-Match": etag} if etag else {},
         )
 
     def post(self, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:

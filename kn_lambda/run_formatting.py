@@ -10,7 +10,7 @@ from typing import Final
 from automation.api_types.rollouts import ReplayedInvocationJson
 from automation.api_types.runs import RunDetailsJson, RunJson, StepJson, TracedRunJson, TraceJson
 from automation.functions import texts, time_texts
-from automation.runs import run_texts
+from automation.runs import run_texts, start_texts
 from components import stages
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
@@ -70,6 +70,12 @@ def format_duration(run: RunJson) -> str:
     return "" if duration_ms is None else time_texts.format_duration(duration_ms / 1000)
 
 
+def format_cold_start(run: RunJson) -> str:
+    """Format the wait of a cold start for a table, or say that there was none or that it is unknown."""
+    startup = run.get("startup")
+    return start_texts.format_wait(startup) if startup else start_texts.describe_start(run)
+
+
 def format_similar_failures(run: RunJson) -> str:
     """Return a note on the other invocations that a run stands for, or "" if there are none."""
     return f" (and {texts.pluralize(run['more'], 'other invocation')} with this error)" if run["more"] else ""
@@ -105,6 +111,10 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
         function_note = f" in {sanitize(frame['function'])}" if frame["function"] else ""
         yield f"  {sanitize(frame['file'])}, line {frame['line']}{function_note}"
     yield _summarize_run(run, output)
+    if run["kind"] == "call":
+        yield f"cold start: {start_texts.describe_start(run)}"
+    if slow_imports := start_texts.describe_imports(run.get("startup")):
+        yield f"  {sanitize(slow_imports)}"
     for wait in run.get("waits_for") or ():
         until = f", ends {_time_phrase(wait['until'], output)}" if wait["until"] else ""
         yield (

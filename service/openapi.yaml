@@ -477,6 +477,7 @@ paths:
       security: [{token: []}]
       parameters:
       - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: 'Maximum time to wait for a change, in seconds.'}}
+      - {name: cold_starts, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false', description: Whether to include `cold_starts`. The ETag ignores it.}}
       - {name: If-None-Match, in: header, schema: {type: string}}
     post:
       operationId: callFunction
@@ -1656,6 +1657,16 @@ components:
         deceivable: &deceivable
           type: boolean
           description: Whether a direct request can forge the history of the function's durable runs. The next build fixes this.
+        cold_starts:
+          type: object
+          description: The invocations in the function's history, by their kind of start. Absent unless it was requested and the history can be read.
+          properties:
+            cold: {type: integer}
+            warm: {type: integer}
+            unknown: {type: integer}
+            median: {anyOf: [{$ref: '#/components/schemas/Startup'}, {type: 'null'}], description: The median cold start of `median_revision`.}
+            median_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The newest revision with a cold start.}
+          required: [cold, warm, unknown, median, median_revision]
         ended:
           anyOf: [{type: object, properties: {at: {type: string, format: date-time}, why: {type: string}}}, {type: 'null'}]
           description: The most recent exit of the function's process since the last change. Retained for one day.
@@ -2120,6 +2131,8 @@ components:
         began_at: {type: string, format: date-time}
         ended_at: {type: string, format: date-time}
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
+        cold_start: {anyOf: [{type: boolean}, {type: 'null'}], description: 'Whether the invocation waited for its instance to start. Null if unknown, and for Jobs and durable runs.'}
+        startup: {anyOf: [{$ref: '#/components/schemas/Startup'}, {type: 'null'}], description: Null unless the invocation was a cold start. `duration_ms` excludes this wait.}
         event:
           type: object
           properties:
@@ -2137,6 +2150,18 @@ components:
         waits_for: {type: array, items: {$ref: '#/components/schemas/Step'}, description: The first 20 steps that a durable run is waiting for.}
         obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job''s pod is not scheduled yet, such as `waiting for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
       required: &run_required [id, third_party_id, parser_id, kind, state, title, revision, attempts, more, began_at, ended_at, event, has_data, error, waits_for]
+    Startup:
+      type: object
+      description: The phases of a cold start.
+      properties:
+        pod_ms: {type: integer, description: 'The wait for scheduling, the image pull, the containers and routing.'}
+        init_ms: {type: integer, description: Time from the start of the function's process until it was ready.}
+        imports_ms: {type: integer, description: The part of `init_ms` that imported packages. 0 if none was measured.}
+        slowest_imports:
+          type: array
+          description: Up to five packages, slowest first.
+          items: {type: object, properties: {name: {type: string}, ms: {type: integer}}, required: [name, ms]}
+      required: [pod_ms, init_ms, imports_ms, slowest_imports]
     RunError:
       type: object
       description: The last error of a run. Its strings are empty if there is none.

@@ -6,6 +6,7 @@ from automation.api_types.builds import FindingJson, LatestBuildJson
 from automation.api_types.common import ConfigurationJson, OwnedJson, PageJson
 from automation.api_types.plans import PendingApprovalJson
 from automation.api_types.rollouts import AbortedRolloutJson, ReplayTestJson, RolloutJson
+from automation.api_types.runs import ColdStartsJson
 from automation.api_types.status import StatusJson
 
 
@@ -117,6 +118,7 @@ class ObservationsJson(TypedDict, total=False):
     public_url: str
     address_problem: AddressProblemJson | None
     ended: ProcessExitJson
+    cold_starts: ColdStartsJson
     status: StatusJson
 
 

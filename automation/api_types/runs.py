@@ -55,6 +55,32 @@ class StepJson(TypedDict):
     error: ErrorJson | None
 
 
+class ImportJson(TypedDict):
+    """The time that a package took to import, with its dependencies."""
+
+    name: str
+    ms: int
+
+
+class StartupJson(TypedDict):
+    """The phases of a cold start. The imports are a part of the initialization."""
+
+    pod_ms: int
+    init_ms: int
+    imports_ms: int
+    slowest_imports: list[ImportJson]
+
+
+class ColdStartsJson(TypedDict):
+    """The invocations in a function's history, by their kind of start."""
+
+    cold: int
+    warm: int
+    unknown: int
+    median: StartupJson | None
+    median_revision: int | None
+
+
 class RunJson(OwnedJson):
     """A run, as lists show it."""
 
@@ -71,6 +97,8 @@ class RunJson(OwnedJson):
     ended_at: str
     next_try_at: str | None
     duration_ms: float | None
+    cold_start: bool | None
+    startup: StartupJson | None
     event: RunEventJson
     has_data: bool
     data_preview: str | None

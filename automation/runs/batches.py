@@ -2,26 +2,35 @@
 
 A batch is in JSON Lines format. The first line is a header:
 
-    {"id": "…", "invocations": 12, "start_events": 9, "dropped": 0, "failed": 1, "samples": 2}
+    {"id": "…", "invocations": 12, "start_events": 9, "dropped": 0, "failed": 1, "samples": 2,
+     "reports_start": true}
 
 It is followed by `failed` records of failed invocations, then by `samples` records with event data. All
 remaining lines are records of successful invocations. Most of those are never read, so lines are parsed only
 when they are needed. A function's code can send anything, so a malformed record is skipped.
+
+With `reports_start`, the record of an instance's first invocation has the field `start`, which
+`start_detection` describes. Other records are then warm invocations. Runtimes of earlier releases omit both,
+so their starts are unknown.
 """
 
 import contextlib
 import datetime
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple
 
 from automation.errors import InvalidEvent
 from automation.events import untrusted_json
 from automation.events.field_readers import format_value
 from automation.events.model import FunctionId
+from automation.functions.state import FunctionState
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
+from automation.logs.sources import revision_of
+from automation.runs.failure_samples import PROCESS_ENDED
 from automation.runs.record import FAILED, SUCCEEDED, Entry, TriggeringEvent
+from automation.runs.start_detection import parse_start, unless_started_in_advance
 from monitor.build_log import clean
 
 MAX_BYTES: Final = 4 * 1024 * 1024
@@ -49,17 +58,19 @@ class Batch:
     """Number of those that a `parser.start` event caused."""
     dropped: int
     """Number of records that did not fit into the runtime's buffer."""
+    reports_start: bool
     failed: list[bytes]
     samples: list[bytes]
     succeeded: list[bytes]
 
 
 class Origin(NamedTuple):
-    """The sender of records, and when they arrived. None of it comes from the batch."""
+    """The sender of records, and when they arrived. Only `reports_start` comes from the batch."""
 
     function: FunctionId
     pod: Mapping[str, Any]
     received_at: datetime.datetime
+    reports_start: bool
 
 
 def parse_batch(body: bytes) -> Batch:
@@ -88,6 +99,7 @@ def parse_batch(body: bytes) -> Batch:
         invocations=counts["invocations"],
         start_events=counts["start_events"],
         dropped=counts["dropped"],
+        reports_start=header.get("reports_start") is True,
         failed=lines[:samples_start],
         samples=lines[samples_start:samples_end],
         succeeded=lines[samples_end:],
@@ -99,6 +111,13 @@ def parse_entries(lines: Iterable[bytes], origin: Origin) -> Iterator[Entry]:
     for line in lines:
         with contextlib.suppress(*_MALFORMED):
             yield _parse_entry(json.loads(line.decode(errors="replace")), origin)
+
+
+def with_deployment(entry: Entry, state: FunctionState, pod: Mapping[str, Any]) -> Entry:
+    """Complete a parsed entry with what only the function's record says about its pod."""
+    revision = revision_of(state, pod)
+    deployment = next((candidate for candidate in state.deployments if candidate.number == revision), None)
+    return replace(entry, revision=revision, start=unless_started_in_advance(entry.start, deployment))
 
 
 def parse_event_ids(lines: Iterable[bytes]) -> Iterator[tuple[str, str, bytes]]:
@@ -119,6 +138,8 @@ def _parse_entry(record: Mapping[str, Any], origin: Origin) -> Entry:
     # A time in the future would keep a run at the top of the lists that all tenants share.
     latest = origin.received_at.timestamp()
     seconds = max(latest - _MAX_AGE.total_seconds(), min(latest, record["at"] / 1000))
+    # The record of a crash comes from the next process, whose start says nothing about that invocation.
+    has_start = origin.reports_start and error.get("message") != PROCESS_ENDED
     return Entry(
         kind=FAILED if error else SUCCEEDED,
         function=origin.function,
@@ -126,6 +147,7 @@ def _parse_entry(record: Mapping[str, Any], origin: Origin) -> Entry:
         at=datetime.datetime.fromtimestamp(seconds, datetime.UTC),
         pod=origin.pod["metadata"]["name"],
         duration_ms=duration_ms,
+        start=parse_start(record, origin.pod) if has_start else None,
         code=_sanitize(error.get("code", "")),
         message=_sanitize(error.get("message", "")),
         stack=_sanitize(error.get("stack", ""), MAX_STACK_CHARACTERS),

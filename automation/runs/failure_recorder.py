@@ -20,9 +20,8 @@ from automation.events.model import FunctionId
 from automation.functions.pod_status import last_container_exit
 from automation.functions.serialization import UnreadableRecord
 from automation.functions.state import FunctionState
-from automation.logs.sources import revision_of
 from automation.periodic.periodic_tasks import Isolated, map_in_context
-from automation.runs.batches import Origin, parse_entries, parse_event_ids
+from automation.runs.batches import Origin, parse_entries, parse_event_ids, with_deployment
 from automation.runs.failure_samples import (
     MAX_RECORDED_FAILURES,
     MAX_SIMILAR_FAILURES,
@@ -186,7 +185,7 @@ class FailureRecorder:
         except UnreadableRecord:
             state = FunctionState(function=function)
         self._runs.add(
-            replace(entry, revision=revision_of(state, pod), message=self._explain(entry))
+            replace(with_deployment(entry, state, pod), message=self._explain(entry))
             for entry, pod in entries
         )
         with self._lock:

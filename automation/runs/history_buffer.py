@@ -16,7 +16,7 @@ from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
-from automation.runs.batches import Origin, parse_entries
+from automation.runs.batches import Origin, parse_entries, with_deployment
 from automation.runs.invocation_records import MAX_INVOCATIONS, InvocationRecord, parse_sample
 from automation.runs.record import milliseconds
 from kn_common.system import REAL, System
@@ -49,13 +49,14 @@ class BufferedHistory:
         """Parse the records."""
         for _, group in groupby(self.summaries, lambda line: id(line[0])):
             origins, lines = zip(*group, strict=True)
-            revision = revision_of(state, origins[0].pod)
-            for entry in parse_entries(lines, origins[0]):
+            for parsed in parse_entries(lines, origins[0]):
+                entry = with_deployment(parsed, state, origins[0].pod)
                 yield InvocationRecord(
                     at=milliseconds(entry.at),
                     ms=entry.duration_ms or 0,
                     event=entry.event,
-                    revision=revision,
+                    revision=entry.revision,
+                    start=entry.start,
                     code=entry.code,
                     message=entry.message,
                     correlation_id=entry.correlation_id,

@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
+from automation.api_types.runs import ColdStartsJson
 from automation.concurrency.listings import Scan, TimeIndex
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
@@ -41,6 +42,7 @@ from automation.runs.invocation_records import (
 )
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked, redact_run
+from automation.runs.starts import summarize_starts
 from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings
 from components.manifests import job_run
@@ -115,9 +117,13 @@ class InvocationHistory:
     def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations, newest first."""
         state = self._get_state(function)
-        buffered = list(self._buffered(state))  # first, because it may be stored and released meanwhile
-        stored = loads(self._objects.get(_key(function)))
-        return self._merge(state, [*stored, *buffered, *self._read_from_pods(state)])
+        return self._merge(state, [*self._read_recorded(state), *self._read_from_pods(state)])
+
+    def summarize_cold_starts(self, function: FunctionId) -> ColdStartsJson:
+        """Summarize the starts of a function's invocations. Logs have no starts, so they are not read."""
+        state = self._get_state(function)
+        invocations = self._merge(state, self._read_recorded(state))
+        return summarize_starts((invocation.revision, invocation.start) for invocation in invocations)
 
     def find(self, partial_id: str, *, with_data: bool) -> Run | None:
         """Return the invocation whose ID starts with `partial_id`, or None unless exactly one matches."""
@@ -240,6 +246,10 @@ class InvocationHistory:
                 "failed to list the invocations of a function", extra={"kl_function": str(function)}
             )
             return []
+
+    def _read_recorded(self, state: FunctionState) -> list[InvocationRecord]:
+        buffered = list(self._buffered(state))  # first, because it may be stored and released meanwhile
+        return [*loads(self._objects.get(_key(state.function))), *buffered]
 
     def _read_from_pods(self, state: FunctionState) -> Iterator[InvocationRecord]:
         pods = sorted(

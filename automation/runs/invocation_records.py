@@ -17,6 +17,7 @@ from automation.events.model import FunctionId
 from automation.logs.invocation_lines import HANDLED, NOT_HANDLED, invocation_end_record
 from automation.logs.lines import PodLine, request_of, timestamp_of
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
+from automation.runs.starts import Start
 from components import naming
 from components.manifests.invocation_history import HistorySettings
 
@@ -59,6 +60,8 @@ class InvocationRecord:
     ms: float
     event: TriggeringEvent
     revision: int | None = None
+    start: Start | None = None
+    """Whether it was a cold start. None if unknown."""
     code: str = ""
     """Error class. Empty if the invocation succeeded."""
     message: str = ""
@@ -88,6 +91,7 @@ class InvocationRecord:
             at=at,
             revision=self.revision,
             duration_ms=self.ms,
+            start=self.start,
             code=self.code,
             message=self.message,
             correlation_id=self.correlation_id,
@@ -192,6 +196,7 @@ def merge_invocations(
                 invocation,
                 event=event,
                 sample=invocation.sample or previous.sample,
+                start=invocation.start or previous.start,
                 correlation_id=correlation_id,
                 causation_id=invocation.causation_id or previous.causation_id,
             )
@@ -237,7 +242,10 @@ def dumps(invocations: Sequence[InvocationRecord]) -> bytes:
     """Serialize and compress the first invocations that fit into MAX_STORED_BYTES."""
     count, selected = len(invocations), invocations
     while True:
-        documents = [vars(invocation) | {"event": vars(invocation.event)} for invocation in selected]
+        documents = [
+            vars(item) | {"event": vars(item.event), "start": item.start and item.start.to_stored()}
+            for item in selected
+        ]
         text = json.dumps(documents).encode()
         if (
             len(text) <= _MAX_TEXT_BYTES
@@ -256,7 +264,13 @@ def loads(compressed: bytes | None) -> list[InvocationRecord]:
         for document in documents
     )
     return [
-        InvocationRecord(**document | {"event": TriggeringEvent.of(document["event"])})
+        InvocationRecord(
+            **document
+            | {
+                "event": TriggeringEvent.of(document["event"]),
+                "start": Start.from_stored(document.get("start")),
+            }
+        )
         for document in known_fields
     ]
 

@@ -1,9 +1,13 @@
-"""Determines which function pod sent a request."""
+"""Determines which function pod sent a request, and when a pod was created."""
 
+import datetime
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from automation.events.model import FunctionId
+
+FIRST_SEEN_AT: Final = "firstSeenAt"
+"""Key that the pod watch adds to a pod whose creation it saw: the time in seconds since the Unix epoch."""
 
 _MAX_HOSTNAME_CHARACTERS: Final = 63
 
@@ -40,6 +44,16 @@ def find_pod(peer: Peer, list_pods: ListPods, *, shares_address: bool) -> Pod | 
     return next(
         (pod for pod in pods if _hostname(pod["metadata"]["name"]) == _hostname(peer.claimed_pod)), None
     )
+
+
+def creation_time(pod: Pod) -> float:
+    """Return when a pod was created, in seconds since the Unix epoch.
+
+    Kubernetes stores only whole seconds, which is too coarse for a cold start. The time at which the watch
+    saw the pod supplies the fraction. Without it, the error is at most half a second.
+    """
+    second = datetime.datetime.fromisoformat(pod["metadata"]["creationTimestamp"]).timestamp()
+    return min(max(second, float(pod.get(FIRST_SEEN_AT, second + 0.5))), second + 1)
 
 
 def _hostname(pod_name: str) -> str:

@@ -72,7 +72,7 @@ class RecordReceiver:
         The batch's failures are stored first, unless the function has many or the storage is unavailable.
         Raises PlatformError.
         """
-        origin = Origin(function, pod, self._now())
+        origin = Origin(function, pod, self._now(), batch.reports_start)
         # The log of a prebuilt image is also parsed, and has the same invocations without their data.
         failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
         if failed:

@@ -30,6 +30,7 @@ from automation.events import model, untrusted_json
 from automation.events.model import FunctionId
 from automation.logs import lines
 from automation.runs.stack_frames import Frame, user_frames
+from automation.runs.starts import Start
 from components.manifests.broker import RETRIES, RETRY_SECONDS
 from components.naming import DURABLE_RUNS
 
@@ -114,6 +115,8 @@ class Entry:
     revision: int | None = None
     """Deployment number. None if unknown."""
     duration_ms: float | None = None
+    start: Start | None = None
+    """Whether the invocation was a cold start. None if unknown."""
     code: str = ""
     """Error class, such as RUNTIME_ERROR."""
     message: str = ""
@@ -181,7 +184,8 @@ class Entry:
     def dumps(self) -> bytes:
         """Return the entry as JSON."""
         function = [self.function.third_party_id, self.function.parser_id]
-        values = vars(self) | {"function": function, "event": vars(self.event)}
+        start = self.start and self.start.to_stored()
+        values = vars(self) | {"function": function, "event": vars(self.event), "start": start}
         non_empty = {name: value for name, value in values.items() if value not in ("", None, (), 0)}
         return json.dumps(non_empty | {"at": self.at.isoformat()}, ensure_ascii=False).encode(
             "utf-8", "replace"
@@ -199,6 +203,7 @@ class Entry:
                 "event": TriggeringEvent.of(document["event"]),
                 "at": datetime.datetime.fromisoformat(document["at"]),
                 "lines": tuple((at, text) for at, text in document.get("lines", ())),
+                "start": Start.from_stored(document.get("start")),
             }
         )
 
@@ -311,6 +316,7 @@ class Run:
     def as_json(self) -> RunJson:
         """Return the run as JSON for lists."""
         last = self.entry
+        start = last.start if self.kind == CALL else None  # Other kinds have it only if they failed.
         return {
             "id": self.id,
             "third_party_id": self.function.third_party_id,
@@ -327,6 +333,8 @@ class Run:
             "ended_at": self.ended_at.isoformat(),
             "next_try_at": self.next_try_at.isoformat() if self.next_try_at else None,
             "duration_ms": last.duration_ms,
+            "cold_start": start.is_cold if start else None,
+            "startup": start.as_json() if start and start.is_cold else None,
             "event": last.event.as_json(),
             "has_data": self.has_event,
             "data_preview": self.data[:_PREVIEW_CHARACTERS] or None,

@@ -9,6 +9,7 @@ from automation.api_types.functions import FunctionJson, FunctionSummaryJson, Ha
 from automation.api_types.status import ConditionJson, StatusJson
 from automation.functions import texts
 from automation.functions.backlog import Backlog
+from automation.runs.start_texts import describe_cold_starts
 from components import naming, stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, function_path
@@ -119,7 +120,7 @@ def describe(args: Namespace, output: Output) -> int:
     """Print a function's status and suggest next steps."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        for function in _watch_function(service, name):
+        for function in _watch_function(service, name, cold_starts="true"):
             status = conditions.status_of(function)
             output.result(function, _format_summary(name, function, status, output), [name])
             conditions.print_next_commands(conditions.remedy_commands(status["conditions"]), output)
@@ -128,14 +129,14 @@ def describe(args: Namespace, output: Output) -> int:
     return Exit.FAILED if function["phase"] == "failed" else Exit.DONE
 
 
-def _watch_function(service: Service, name: str) -> Iterator[FunctionJson]:
+def _watch_function(service: Service, name: str, **query: str) -> Iterator[FunctionJson]:
     """Yield a function's current state, and its new state after each change."""
-    latest = response = service.request("GET", function_path(name))
+    latest = response = service.request("GET", function_path(name), query=query)
     while True:
         if response.status != 304:
             latest = response
             yield latest.parse(FunctionJson)
-        response = service.wait_for_change(function_path(name), latest)
+        response = service.wait_for_change(function_path(name), latest, query=query)
 
 
 def _format_summary(name: str, function: FunctionJson, status: StatusJson, output: Output) -> str:
@@ -171,6 +172,7 @@ def _format_summary(name: str, function: FunctionJson, status: StatusJson, outpu
             and ", ".join(filter(None, [texts.change_reason(newest), texts.format_commit(newest)])),
             "events": "; ".join(map(describe_subscription, function["configuration"].get("on", ()))),
             "backlog": status.get("backlog") and str(Backlog.from_json(status["backlog"])),
+            "cold starts": "\n".join(describe_cold_starts(function.get("cold_starts"))),
             "settings": "\n".join(
                 f"{label}: {text}" for label, text in describe_settings(function["configuration"], own_secret)
             ),

@@ -23,6 +23,7 @@ from kn_lambda.run_formatting import (
     RUN_CHARACTERS,
     error_location,
     first_line,
+    format_cold_start,
     format_duration,
     format_run,
     format_similar_failures,
@@ -95,12 +96,13 @@ def _print_invocations(runs: Sequence[RunJson], output: Output) -> None:
             run["revision"],
             output.age(run["ended_at"]),
             format_duration(run),
+            format_cold_start(run),
             texts.display_term(run["state"]),
             summarize_invocation(run),
         )
         for run in runs
     ]
-    titles = ("RUN", "FUNCTION", "REVISION", "UPDATED", "DURATION", "STATE", "EVENT")
+    titles = ("RUN", "FUNCTION", "REVISION", "UPDATED", "DURATION", "COLD START", "STATE", "EVENT")
     output.result(runs, table(*add_stage_column(titles, rows)), [run["id"] for run in runs])
 
 

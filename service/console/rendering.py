@@ -15,7 +15,7 @@ from jinja2.runtime import Context
 from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.dead_letters import display as letter_texts
 from automation.functions import failure_groups, remedies, texts
-from automation.runs import run_texts
+from automation.runs import run_texts, start_texts
 from components import stages
 from service.console import diff_lines, graphs, run_steps, times
 from service.console.command_lines import format_command
@@ -149,6 +149,9 @@ _ENVIRONMENT.filters.update(
     numbered=diff_lines.number_lines,
     run_title=run_texts.title_of,
     run_event=run_texts.event_of,
+    run_start=start_texts.describe_start,
+    start_wait=start_texts.format_wait,
+    slow_imports=start_texts.describe_imports,
     run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.globals.update(

@@ -24,6 +24,7 @@ from automation.functions.status import status_of
 from automation.invocations.event_routes import EventRoute
 from automation.invocations.statistics import HOURS
 from automation.runs.record import DURABLE, JOB
+from automation.runs.start_texts import describe_cold_starts
 from automation.secrets.function_secrets import secret_name_of
 from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.function_list import load_day_statistics
@@ -32,7 +33,7 @@ from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import MAX_RECENT_RUNS, load_runs
 from service.console_pages.source_excerpts import lines_at
 from service.rest.builds import get_requested_build
-from service.rest.functions import get_replay_test, require_function
+from service.rest.functions import get_replay_test, load_cold_starts, require_function
 from service.rest.parameters import function_from_path
 from service.routes.routing import Endpoint
 
@@ -57,12 +58,13 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
         access, is_day = console.data_access(request), "day" in request.query_params
         description = await access.description(await require_function(function_id, describe))
-        status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
+        status, chart_panel, chain, log, (runs, runs_error), cold_starts = await asyncio.gather(
             access.status(description),
             (day_chart if is_day else hour_chart)(console, function_id, description),
             load_event_chain(console, function_id),
             logs.search(function_id, text, access),
             load_runs(console.run_api, request, function_id),
+            load_cold_starts(console, console.run_api.invocation_history, function_id),
         )
         location = status.conditions[0].place if status.conditions else None
         return console.page(
@@ -73,6 +75,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             looked="looked" in request.query_params,
             calls=chart_panel,
             is_day=is_day,
+            cold_starts=describe_cold_starts(cold_starts),
             chain=chain,
             log=log,
             log_text=text,

@@ -15,9 +15,11 @@ from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.rollouts import ReplayTestJson
+from automation.api_types.runs import ColdStartsJson
 from automation.background.health_monitor import HealthMonitor
 from automation.background.restoration import Restoration, Restorer
 from automation.concurrency.requesters import requester
+from automation.errors import PlatformError
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import OBJECT_NAME, Syntax
@@ -55,7 +57,10 @@ _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
     "limit": parameters.integer_range(MAX_LIMIT),
     "continue": Syntax("the `continue` token of the previous page", OBJECT_NAME.accepts),
 }
-_WAIT_PARAMETERS: Final = {"wait": parameters.integer_range(MAX_WAIT_SECONDS, minimum=0)}
+_GET_PARAMETERS: Final = {
+    "wait": parameters.integer_range(MAX_WAIT_SECONDS, minimum=0),
+    "cold_starts": parameters.BOOLEAN,
+}
 
 Describe = Callable[[FunctionId], Awaitable[FunctionJson | None]]
 
@@ -91,16 +96,19 @@ def endpoints(
 
     async def get_function(request: Request) -> Response:
         # Other parameters are ignored for backward compatibility. Clients may use them to bypass a cache.
-        pairs = [
-            (name, text) for name, text in request.query_params.multi_items() if name in _WAIT_PARAMETERS
-        ]
-        seconds = int(parameters.validate(QueryParams(pairs), _WAIT_PARAMETERS).get("wait", 0))
+        pairs = [(name, text) for name, text in request.query_params.multi_items() if name in _GET_PARAMETERS]
+        values = parameters.validate(QueryParams(pairs), _GET_PARAMETERS)
+        seconds = int(values.get("wait", 0))
         request.scope["untimed"] = seconds > 0
         tags = request.headers.get("if-none-match", "").split(",")
         etags = {tag.strip().removeprefix("W/") for tag in tags}
         description = await long_poll.changed(function_from_path(request), etags, seconds)
         if _etag(description) in etags:
             return Response(status_code=304, headers={"etag": _etag(description)})
+        if values.get("cold_starts") == "true" and (
+            summary := await load_cold_starts(service, history, function_from_path(request))
+        ):
+            description = {**description, "cold_starts": summary}
         return await with_status(request, description)
 
     async def drift(request: Request) -> Response:
@@ -184,6 +192,16 @@ async def get_replay_test(
     return {**replay_test, "calls": invocations}
 
 
+async def load_cold_starts(
+    service: ServiceDependencies, history: InvocationHistory, function: FunctionId
+) -> ColdStartsJson | None:
+    """Return the summary of a function's cold starts, or None if its history cannot be read."""
+    try:
+        return await service.readers.call(history.summarize_cold_starts, function)
+    except PlatformError:
+        return None
+
+
 async def _list_with_own_cursor(live_status: LiveStatus, query: Query) -> Page:
     """Return a page whose cursor is one of its functions, and never the stack of another tenant."""
     page = await live_status.page(query)
@@ -243,8 +261,9 @@ async def require_function(function: FunctionId, describe: Describe) -> Function
 
 
 def _etag(description: FunctionJson) -> str:
-    """Return a function's ETag. It excludes `ended`, which replicas learn at different times."""
-    body = JSONResponse({name: value for name, value in description.items() if name != "ended"}).body
+    """Return a function's ETag. It excludes what replicas learn at different times."""
+    recorded = {name: value for name, value in description.items() if name not in ("ended", "cold_starts")}
+    body = JSONResponse(recorded).body
     return f'"{hashlib.sha256(body).hexdigest()[:32]}"'
 
 

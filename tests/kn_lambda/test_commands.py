@@ -145,6 +145,14 @@ def test_describe_shows_kind_and_relevant_build(newest, status, told, cli):
     assert "build_id: build-7" in cli("get hello -o yaml", json_response(**function)).out
 
 
+def test_describe_shows_cold_starts(cli, server):
+    summary = {"cold": 0, "warm": 4, "unknown": 0, "median": None, "median_revision": None}
+    described = cli("describe hello", json_response(**GROWN, cold_starts=summary)).out
+    assert described == containing("cold starts … 0 of 4 recent invocations (0%)")
+    assert server.seen[-1].target.endswith("?cold_starts=true")
+    assert "cold starts" not in cli("describe hello", json_response(**GROWN)).out
+
+
 KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
 FUNCTIONS = [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")]
 PAGES = [page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)]

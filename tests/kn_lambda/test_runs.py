@@ -56,6 +56,13 @@ def test_runs_ls_columns(cli):
     assert "next attempt in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
+def test_runs_ls_shows_cold_starts(cli):
+    startup = {"pod_ms": 1100, "init_ms": 600, "imports_ms": 0, "slowest_imports": []}
+    runs = [run(5, cold_start=True, startup=startup), run(4, cold_start=False, startup=None), run(3)]
+    rows = cli("runs ls --all", page("runs", runs)).out.splitlines()
+    assert [re.split(r"  +", row)[5] for row in rows] == ["COLD START", "1.7 s", "no", "unknown"]
+
+
 def test_runs_ls_reports_dropped_records(cli):
     listed = json_response(runs=[run(1)], dropped_records=12, **{"continue": None})
     assert "invocation records dropped in the last 24 hours: 12" in cli("runs ls", listed).err

@@ -16,6 +16,7 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.kubernetes.client import PAGE_SIZE
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.metering.lifetimes import PodLifetimes
+from automation.runs.pods import FIRST_SEEN_AT
 from components.manifests import replay_test
 from kn_common.kubernetes_client.kubeconfig import ConfigError
 from kn_common.kubernetes_client.rest import ApiError, Client, Gone, Unreachable
@@ -146,13 +147,19 @@ class PodWatch:
                 if kind == "DELETED":
                     self._index.remove(pod["metadata"]["name"])
                 elif kind != "BOOKMARK":
-                    self._index.put(trim(pod))
+                    self._index.put(trim(pod) | self._first_sighting(kind, pod["metadata"]["name"]))
                 self._index.version = pod["metadata"]["resourceVersion"]
         # A request that ended early or late may have missed changes.
         self._is_interrupted = not 0.9 * seconds <= time.monotonic() - started <= seconds + _LATE_SECONDS
         if not self._is_interrupted:
             self._confirmed_at = started + seconds
             self._lifetimes.confirm_watch(time.time())
+
+    def _first_sighting(self, kind: str, name: str) -> Pod:
+        """Return the field that says when the watch saw a pod's creation, if it did."""
+        if kind == "ADDED":
+            return {FIRST_SEEN_AT: time.time()}
+        return _select(self._index.by_name.get(name, {}), (FIRST_SEEN_AT,))
 
 
 class _PodIndex:

@@ -12,6 +12,7 @@ from automation.adapters.kubernetes import pod_watch
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.runs.pods import FIRST_SEEN_AT
 from kn_common.kubernetes_client.rest import Client, Gone, Unreachable
 from tests.automation.adapters.test_kubernetes import cluster, labels_for  # noqa: F401
 from tests.waiting import eventually
@@ -94,6 +95,16 @@ def pods(cluster, monkeypatch):  # noqa: F811
     pods.network.delivers_events.set()
     pods.adapter.close()
     pods.adapter._watch._thread.join()
+
+
+def test_time_of_first_sighting_survives_changes(pods):
+    pods.add("a")
+    pods.wait_for_copy("a")
+    seen_at = pods.adapter.pods(None)[0][FIRST_SEEN_AT]
+    pods.change("a", {"metadata": {"labels": {"changed": "yes"}}})
+    eventually(lambda: "changed" in pods.adapter.pods(None)[0]["metadata"]["labels"])
+
+    assert pods.adapter.pods(None)[0][FIRST_SEEN_AT] == seen_at
 
 
 def test_changes_arrive_without_list_requests(pods):
