@@ -119,10 +119,8 @@ def tracing_environment(endpoint: str) -> dict[str, str]:
 
 def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
     """Return the variables of the dead letter API, which reads the emulated Broker's folder."""
-    port, folder = (
-        addresses.dead_letter_api.rsplit(":", 1)[1],
-        Path(addresses.data, "eventing", "dead-letters"),
-    )
+    port = addresses.dead_letter_api.rsplit(":", 1)[1]
+    folder = Path(addresses.data, "eventing", "dead-letters")
     return _inherited_variables() | {
         **to_variables(AmqpProgramVariables, environment="local"),
         **to_variables(HttpVariables, port=port, api_tokens_file=str(write_token_list(addresses))),

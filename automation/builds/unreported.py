@@ -210,9 +210,8 @@ def _rules(job: Json, pod: Pod) -> Rules:
 
 def _success_grace_period(job: Json) -> datetime.timedelta:
     """Return the time allowed for the monitor to report a success, including any image scan."""
-    scan: datetime.timedelta = (
-        VariableReader(_monitor_environment(job)).values(ScanSettings).get("timeout", datetime.timedelta())
-    )
+    values = VariableReader(_monitor_environment(job)).values(ScanSettings)
+    scan: datetime.timedelta = values.get("timeout", datetime.timedelta())
     return GRACE + scan + datetime.timedelta(seconds=START_SECONDS if scan else 0)
 
 

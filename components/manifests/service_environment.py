@@ -135,13 +135,10 @@ def environment(args: ServiceArgs) -> list[Manifest]:
     plain = {name: value for name, value in _values(args).items() if value}
     secret = {}
     if args.static_keys:  # set twice: for the storage client and for the state backend client
-        key_id, key = (
-            (kaniko.STORAGE_SECRET, name) for name in (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
-        )
-        secret[variable_name(ControlPlaneVariables, "access_key_id")] = secret["AWS_ACCESS_KEY_ID"] = key_id
-        secret[variable_name(ControlPlaneVariables, "secret_access_key")] = secret[
-            "AWS_SECRET_ACCESS_KEY"
-        ] = key
+        keys = {"access_key_id": kaniko.ACCESS_KEY_ID, "secret_access_key": kaniko.SECRET_ACCESS_KEY}
+        for name, key in keys.items():
+            for target in (variable_name(ControlPlaneVariables, name), f"AWS_{name.upper()}"):
+                secret[target] = (kaniko.STORAGE_SECRET, key)
     if args.passphrase is not None or args.passphrase_stored:
         secret[variable_name(ControlPlaneVariables, "passphrase")] = (STATE_SECRET, PASSPHRASE)
     return [
