@@ -15,9 +15,9 @@ COMPILER_ARCHIVES_FOLDER: Final = "compiler"
 COMPLETION_MARKER: Final = "whole"
 """File in that folder that marks the archives as complete."""
 
-COPY_CODE: Final = "COPY code ./code"
+_COPY_CODE: Final = "COPY code ./code"
 _COPY_PROGRAM: Final = re.compile(rf"COPY --from=build {BUILD_FOLDER}/(\S+) \./\S+")
-CACHE_WARMUP_SUFFIX: Final = " || true"
+_CACHE_WARMUP_SUFFIX: Final = " || true"
 """Ends commands that precompile packages only to warm the layer cache."""
 
 
@@ -46,16 +46,16 @@ def parse_compilation(dockerfile: str) -> Compilation | None:
     """Return a Dockerfile's compilation steps, or None if it does anything else with the code."""
     lines = dockerfile.splitlines()
     stages = [number for number, line in enumerate(lines) if line.startswith("FROM ")]
-    if len(stages) != 2 or COPY_CODE not in lines[: stages[1]]:
+    if len(stages) != 2 or _COPY_CODE not in lines[: stages[1]]:
         return None
-    code = lines.index(COPY_CODE)
+    code = lines.index(_COPY_CODE)
     setup, (*copies, command), image = lines[:code], lines[code : stages[1]], lines[stages[1] :]
     programs = [match[1] for line in image if (match := _COPY_PROGRAM.fullmatch(line))]
     only_copied = all(line.startswith("COPY ") for line in copies) and command.startswith("RUN ")
     if len(programs) != 1 or not only_copied:
         return None
     return Compilation(
-        below=tuple(line for line in setup if not line.endswith(CACHE_WARMUP_SUFFIX)),
+        below=tuple(line for line in setup if not line.endswith(_CACHE_WARMUP_SUFFIX)),
         image=tuple(line for line in image if not _COPY_PROGRAM.fullmatch(line)),
         copies=tuple((source, target) for _, source, target in map(str.split, copies)),
         command=command.removeprefix("RUN "),
