@@ -21,11 +21,7 @@ from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster
 from automation.outbox.outbox import Outbox
 from automation.periodic.periodic_tasks import Isolated
-from automation.ports import (
-    DeploymentEngine,
-    Snapshot,
-    StackEntry,
-)
+from automation.ports import DeploymentEngine, Snapshot, StackEntry
 from automation.settings import AutomationSettings
 from components.declarations import Program
 

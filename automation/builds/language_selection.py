@@ -23,9 +23,7 @@ from automation.errors import InvalidEvent
 from automation.functions.inputs import CodeRequest
 from automation.functions.state import Build, Deployment
 from automation.settings import AutomationSettings
-from automation.source import (
-    language_versions,
-)
+from automation.source import language_versions
 from automation.source.languages import GO, NODEJS, PYTHON, DetectedHandler, Language
 from automation.source.manifest_files import read_package_json, read_text
 

@@ -13,14 +13,7 @@ from typing import Final
 from automation.builds import entries as build_entries
 from automation.builds.archive import Archive
 from automation.builds.entries import Entry, IndexedBuild
-from automation.builds.logs import (
-    MAX_FOLLOWERS,
-    Log,
-    LogChunk,
-    LogFollower,
-    OpenLogs,
-    read_tail,
-)
+from automation.builds.logs import MAX_FOLLOWERS, Log, LogChunk, LogFollower, OpenLogs, read_tail
 from automation.concurrency.listings import Scan
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor

@@ -10,12 +10,7 @@ from automation.logs.lines import PodLine, json_record, request_of, timestamp_of
 from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
 from automation.periodic.periodic_tasks import Isolated
 from automation.runs.failure_samples import MAX_CHARACTERS, sample_failures
-from automation.runs.record import (
-    FAILED,
-    SUCCEEDED,
-    Entry,
-    TriggeringEvent,
-)
+from automation.runs.record import FAILED, SUCCEEDED, Entry, TriggeringEvent
 
 _MAX_OPEN_EVENTS: Final = 1000
 """Number of failed events tracked per function, because the Broker may redeliver them."""

@@ -19,10 +19,7 @@ from urllib.parse import quote
 import urllib3
 
 from automation.dead_letters.causes import REJECTED
-from automation.dead_letters.model import (
-    replay_count,
-    to_stored_message,
-)
+from automation.dead_letters.model import replay_count, to_stored_message
 from automation.dead_letters.stores import (
     DeadLetterQueue,
     DeadLetterStoreUnavailable,

@@ -2,12 +2,7 @@
 
 from typing import Final
 
-from automation.durable.operations import (
-    CALLBACK,
-    Operation,
-    RequestRejected,
-    decode_payload,
-)
+from automation.durable.operations import CALLBACK, Operation, RequestRejected, decode_payload
 from automation.durable.run_state import Execution
 from automation.runs import run_texts
 

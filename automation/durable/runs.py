@@ -11,10 +11,7 @@ from automation.api_types.runs import JournalJson, RunWaitsJson, StepJson
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.durable.open_runs import OpenRun, OpenRuns
-from automation.durable.operations import (
-    RequestRejected,
-    validate_error,
-)
+from automation.durable.operations import RequestRejected, validate_error
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.pending_callbacks import find_open_callback
 from automation.durable.run_state import Execution

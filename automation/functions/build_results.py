@@ -6,10 +6,7 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events import scan_policy
-from automation.events.model import (
-    BuildComplete,
-    BuildFailed,
-)
+from automation.events.model import BuildComplete, BuildFailed
 from automation.events.scan_policy import Exposure
 from automation.functions import replies, reused_images, rollouts, spec_changes
 from automation.functions.build_transitions import DEFAULT_HANDLER, MAX_MESSAGE_CHARACTERS

@@ -6,19 +6,8 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy, FunctionRollback, Reply
-from automation.functions import (
-    access,
-    build_results,
-    replies,
-    revisions,
-    rollouts,
-    spec_changes,
-)
-from automation.functions.build_transitions import (
-    DEFAULT_HANDLER,
-    start_build,
-    supersede,
-)
+from automation.functions import access, build_results, replies, revisions, rollouts, spec_changes
+from automation.functions.build_transitions import DEFAULT_HANDLER, start_build, supersede
 from automation.functions.commands import ApplyStack, RemoveContexts, RemoveStack
 from automation.functions.drift import GONE, Drift
 from automation.functions.inputs import DriftHeal, DriftObserved

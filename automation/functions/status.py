@@ -17,13 +17,7 @@ from automation.api_types.runs import RunJson, StepJson
 from automation.api_types.status import StatusJson
 from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
-from automation.functions.conditions import (
-    ADDRESS_REASONS,
-    Condition,
-    Level,
-    Reason,
-    Remedy,
-)
+from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
 from automation.functions.error_texts import NOT_RUN_PREFIXES
 from automation.functions.remedies import (
     build_log_remedy,

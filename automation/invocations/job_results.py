@@ -22,14 +22,7 @@ from automation.periodic.periodic_tasks import Isolated
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.jobs import JobAdmission
-from automation.runs.record import (
-    CANCELLED,
-    FAILURE_RESPONSE,
-    STARTED,
-    SUCCEEDED,
-    Entry,
-    TriggeringEvent,
-)
+from automation.runs.record import CANCELLED, FAILURE_RESPONSE, STARTED, SUCCEEDED, Entry, TriggeringEvent
 from automation.runs.store import RunStore
 from automation.settings import BuildLimits
 from components.manifests import job_run

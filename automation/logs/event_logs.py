@@ -16,13 +16,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.logs.invocation_lines import correlated
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.sources import (
-    PodLogs,
-    PodReader,
-    now_ns,
-    restarts_of,
-    sends_records,
-)
+from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, sends_records
 from automation.logs.stored_logs import STORAGE_LAG_SECONDS, StoredLogSource
 from kn_common.system import REAL, System
 

@@ -35,13 +35,7 @@ from automation.functions.description import describe_rollout
 from automation.functions.inputs import EventInput
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_ids import EXPIRED, REJECTED
-from automation.functions.plan_model import (
-    CodeChange,
-    Demand,
-    Plan,
-    Step,
-    service_demand,
-)
+from automation.functions.plan_model import CodeChange, Demand, Plan, Step, service_demand
 from automation.functions.plan_permissions import Permission
 from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url

@@ -18,13 +18,7 @@ from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
 from automation.errors import PlatformError, StackBusy
-from automation.events.model import (
-    EventMeta,
-    FunctionId,
-    Reply,
-    Sender,
-    ServiceDelete,
-)
+from automation.events.model import EventMeta, FunctionId, Reply, Sender, ServiceDelete
 from automation.events.types import TYPE_PREFIX
 from automation.invocations import delayed_events
 from automation.periodic.periodic_tasks import Isolated, ShouldStop

@@ -13,13 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.containers import (
-    Compute,
-    compute_resources,
-    read_only,
-    restricted,
-    variable,
-)
+from components.manifests.containers import Compute, compute_resources, read_only, restricted, variable
 from components.manifests.metadata import Manifest
 from kn_common.monitor_variables import ScanSettings
 from kn_common.variables import to_variables

@@ -19,13 +19,7 @@ from kn_common.state_storage.backend import Backend, RemoteBackend
 from kn_common.state_storage.compression import EXTENSIONS, Compression
 from kn_common.state_storage.errors import CheckpointRefused, StackNotFound
 from kn_common.state_storage.history import History
-from kn_common.state_storage.listing import (
-    CHECKPOINT,
-    KEY_CACHE_SECONDS,
-    STACKS,
-    ListedStack,
-    list_stacks,
-)
+from kn_common.state_storage.listing import CHECKPOINT, KEY_CACHE_SECONDS, STACKS, ListedStack, list_stacks
 from kn_common.state_storage.lock_leases import Lease
 from kn_common.state_storage.pages import oldest_first
 from kn_common.state_storage.parallel_requests import ParallelRequests

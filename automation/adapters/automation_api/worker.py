@@ -13,9 +13,7 @@ import threading
 from multiprocessing.connection import Connection
 from typing import Any
 
-from pulumi.automation import (
-    PulumiCommand,
-)
+from pulumi.automation import PulumiCommand
 from pulumi.automation.errors import CommandError
 
 from automation.adapters.automation_api.worker_requests import deserialize, run_request

@@ -8,9 +8,7 @@ import threading
 from multiprocessing import Pipe
 from typing import Any, Final
 
-from pulumi.automation import (
-    PulumiCommand,
-)
+from pulumi.automation import PulumiCommand
 
 from automation.adapters.automation_api.cli import inherited_environment, kill_session
 from automation.adapters.automation_api.worker import BROKEN, CANCEL, EVENT, FAILED, TERMINATE, main
