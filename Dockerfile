@@ -46,6 +46,8 @@ ENV PYTHONPATH=/packages PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 MALLOC_ARE
 COPY --from=packages /packages /packages
 COPY --from=packages /app /app
 WORKDIR /app
+# The official images have no bytecode for the standard library, so every program would compile it at startup.
+RUN PYTHONHASHSEED=0 python runtimes/python/wrapper/precompile.py --library
 USER 1000:1000
 EXPOSE 8080
 CMD ["python", "-m", "service"]

@@ -25,7 +25,7 @@ from kn_lambda.settings import cache_folder
 _VENV_FOLDERS: Final = (".venv", "venv")
 """Folders in which a project may have its virtual environment."""
 _CACHE_RETENTION_SECONDS: Final = 30 * 24 * 3600
-_INSTALL_STEP: Final = re.compile(r"(?m)^RUN (?!python -m compileall )")
+_INSTALL_STEP: Final = re.compile(r"(?m)^RUN (?!python wrapper/precompile\.py )")
 _END_OF_INSTALL_STEPS: Final = "ENV HANDLER="
 """The first Dockerfile instruction after the package installation steps."""
 _DEPENDENCY_FILES: Final = re.compile(

@@ -34,7 +34,7 @@ from automation.source import (
 )
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.dockerfile_parts import HANDLER, Toolchain
-from automation.source.languages import DOCKERFILE, GO, NODEJS, DetectedHandler
+from automation.source.languages import DOCKERFILE, GO, NODEJS, PYTHON, DetectedHandler
 from automation.source.limits import SourceLimits, invalid_source_error, problems
 
 SPOOL_BYTES: Final = 1024 * 1024
@@ -116,6 +116,8 @@ def assemble(
     dockerfile = web_builds.extend_dockerfile(
         generated["Dockerfile"].decode(), monorepos.files_under(code, folder), detected.web, folder
     )
+    if detected.language is PYTHON:
+        dockerfile = python.add_code_precompilation(dockerfile)
     generated = {**generated, "Dockerfile": dockerfile.encode()}
     wrapper = tuple((f"wrapper/{path}", data) for path, data in sorted(runtime.wrapper.items()))
     executable = {f"code/{path}" for path, member in code.members.items() if member.executable}

@@ -23,14 +23,18 @@ from components.settings.builds import INDEX_URL
 _HANDLER: Final = re.compile(rf"{HANDLER.pattern}(?::[\w.]{{1,128}}(?:\(\))?)?", re.ASCII)
 _INSTALLER: Final = "wrapper/install_packages.py"
 _PIP: Final = "pip install --no-cache-dir --disable-pip-version-check"
+_PRECOMPILE: Final = "python wrapper/precompile.py"
 _COPY_WRAPPER: Final = (
-    "COPY wrapper ./wrapper\nRUN python -m compileall -q --invalidation-mode=unchecked-hash wrapper || true\n"
+    "COPY wrapper ./wrapper\n"
+    f"RUN {_PRECOMPILE} wrapper && test . -ef /app && {_PRECOMPILE} --library || true\n"
 )
-"""Precompiles the wrapper.
+"""Precompiles the wrapper and the standard library. pip precompiles the packages that it installs.
 
-Instances write no bytecode, so each would otherwise spend a third of its startup time compiling. The layer
-comes first, so that the first build of any function takes it from the cache.
+Instances write no bytecode, so each would otherwise spend most of its startup time compiling. The layer comes
+first, so that the first build of any function takes it from the cache. The local platform and `kn-lambda dev`
+run the step in another folder than /app, and with the user's own Python, whose library must stay unchanged.
 """
+_COPY_CODE: Final = "COPY code ./code\n"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,7 +83,7 @@ def dockerfile(
     )
     project_folder = posixpath.join("code", place.home).rstrip("/")
     in_project = f"RUN cd {project_folder} && python {posixpath.relpath('.', project_folder)}/{_INSTALLER}"
-    steps = "COPY code ./code\n"
+    steps = _COPY_CODE
     if dependencies.files and dependencies.alone and not place.folder:
         manifests = "".join(f"COPY code/{name} ./{name}\n" for name in dependencies.files)
         steps = f"{manifests}RUN python {_INSTALLER} {manifest_argument} {pip}\n{steps}"
@@ -97,6 +101,17 @@ def dockerfile(
         f'ENV HANDLER="{require_match("handler", handler, _HANDLER)}"\n'
         f"{final_instructions([python, '/app/wrapper'], working_directory)}"
     )
+
+
+def add_code_precompilation(dockerfile: str) -> str:
+    """Return a Dockerfile that also precompiles the function's own modules, if a step already follows them.
+
+    Otherwise, the code must stay the last layer, so that a code-only change can replace it. The program that
+    replaces it cannot create bytecode, because its Python may have another version than the function's.
+    """
+    if not re.search(r"(?m)^RUN ", dockerfile.partition(_COPY_CODE)[2]):
+        return dockerfile
+    return dockerfile.replace("\nWORKDIR /app/code", f"\nRUN {_PRECOMPILE} code || true\nWORKDIR /app/code")
 
 
 def _index_options(url: str) -> str:

@@ -22,7 +22,7 @@ Modules, lowest layer first:
 
 HTTP functions add `exchanges` (streamed responses), `function_urls` (AWS event format), `wsgi`, `asgi`,
 `applications` (adapters for both), `own_server` (Procfile servers), `response_headers` (cookies and
-preflights) and `web_routes`. `install_packages` runs during the image build.
+preflights) and `web_routes`. `install_packages` and `precompile` run during the image build.
 
 Imports are relative, so that the package works under any name. Heavy modules (asyncio, http.server, email,
 uuid) are imported lazily to keep cold starts fast.

@@ -37,7 +37,7 @@ DOCKERFILE = """FROM base:1
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PORT=8080
 WORKDIR /app
 COPY wrapper ./wrapper
-RUN python -m compileall -q --invalidation-mode=unchecked-hash wrapper || true
+RUN python wrapper/precompile.py wrapper && test . -ef /app && python wrapper/precompile.py --library || true
 COPY code/requirements.txt ./requirements.txt
 RUN python wrapper/install_packages.py requirements.txt pip install --no-cache-dir --disable-pip-version-check
 COPY code ./code

@@ -42,7 +42,7 @@ def test_installs_from_nearest_manifest_or_workspace(files, steps):
         for line in build_context.dockerfile.splitlines()
         if line.startswith(("RUN", "WORKDIR /app/code/"))
     ]
-    *lines, last = [line for line in lines if "compileall" not in line and "hasInstallScript" not in line]
+    *lines, last = [line for line in lines if "precompile" not in line and "hasInstallScript" not in line]
     assert all(re.match(step, line) for line, step in zip(lines, steps, strict=True)), lines
     assert (last, build_context.handler) == (HERE, "index.handler" if "index.js" in files else "main.handler")
 
