@@ -129,6 +129,8 @@ def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: str
             environment |= dict(assignment.split("=", 1) for assignment in shlex.split(arguments))
         elif instruction == "COPY":
             *names, target = arguments.split()
+            if target.endswith("/"):
+                (workdir / target).mkdir(parents=True, exist_ok=True)
             for name in names:
                 if (context / name).is_dir():
                     shutil.copytree(context / name, workdir / target, dirs_exist_ok=True)

@@ -178,13 +178,13 @@ def _generated_files(
     project = monorepos.with_workspace_lock(
         monorepos.files_under(repository, project_root), repository, project_root
     )
-    return python.generate_files(
-        code,
-        tools,
-        entry,
-        function_name,
-        python.MonorepoLocation(folder=folder, home=project_root, project=project),
+    location = python.MonorepoLocation(
+        folder=folder,
+        home=project_root,
+        project=project,
+        inherits_configuration=monorepos.inherits_uv_files(project, repository, project_root),
     )
+    return python.generate_files(code, tools, entry, function_name, location)
 
 
 def _all_files(generated: Mapping[str, bytes], code: Code) -> Iterator[File]:

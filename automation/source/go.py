@@ -32,6 +32,7 @@ from automation.source.go_files import (
     module_path,
     read_directives,
 )
+from automation.source.go_packages import Packages
 from automation.source.handler_files import GO_NAMES, GO_STRINGS_AND_COMMENTS
 from automation.source.language_versions import with_version
 from automation.source.languages import GO
@@ -121,8 +122,6 @@ class GoProgram:
     """
     main: str
     """Source code of the file with `func main`."""
-    imports: frozenset[str] = frozenset()
-    """Packages that the handler's package imports."""
 
 
 def generate_files(
@@ -140,14 +139,15 @@ def generate_files(
     start = go_programs.plan_start(code, entry, named, folder)
     if start:
         _reject_durable_sdk({entry: start.imports})
-        name, in_code, imports, generated = go_programs.MAIN, True, start.imports, {}
+        name, in_code, generated = go_programs.MAIN, True, {}
     else:
         called = program(code, entry, named)
-        name, in_code, imports = called.handler, called.in_code, called.imports
+        name, in_code = called.handler, called.in_code
         generated = {f"generated/{GO_MAIN}": called.main.encode()}
     handler = named or f"{posixpath.relpath(entry, folder or '.').removesuffix('.go')}.{name}"
     normalized = {f"modules/{path}": data for path, data in _normalized_manifests(code).items()}
     required = dependencies(code, location)
+    package_folders = start.packages.values() if start else [posixpath.dirname(entry) or "."]
     text = dockerfile(
         _select_compiler(code, location, tools),
         handler,
@@ -156,7 +156,7 @@ def generate_files(
         place=location,
         mended=bool(normalized),
         folder=folder,
-        compiled=_third_party_packages(code, location, imports),
+        compiled=_third_party_packages(code, location, package_folders) if required.install else (),
         start=start,
     )
     return handler, {"Dockerfile": text.encode(), **generated, **normalized}
@@ -185,11 +185,14 @@ def dependencies(code: Mapping[str, bytes], location: HandlerLocation = _TOP_PAC
     return Dependencies(manifests=manifests, install=install, local=local)
 
 
-def _third_party_packages(
-    code: Mapping[str, bytes], location: HandlerLocation, imports: Iterable[str]
-) -> list[str]:
-    """Return the packages that belong to modules that go.mod requires. Raises InvalidManifest."""
-    lines = read_directives(code, location.path_of("go.mod"))
+def _third_party_packages(code: Code, location: HandlerLocation, folders: Iterable[str]) -> list[str]:
+    """Return the packages of required modules that the folders' packages need. Raises InvalidManifest.
+
+    The project's own modules are left out. They are copied later, and Go compiles nothing if one is missing.
+    """
+    paths = _manifests(code) if location.workspace else [location.path_of("go.mod")]
+    lines = [words for path in paths if path.endswith(".mod") for words in read_directives(code, path)]
+    imports = Packages(code).list_external_imports(folders)
     modules = tuple(f"{words[1]}/" for words in lines if words[0] == "require" and len(words) > 2)
     return sorted(
         package
@@ -230,7 +233,6 @@ def program(code: Mapping[str, bytes], entry: str, handler_name: str = "") -> Go
         handler=handler,
         in_code=in_code,
         main=_generate_main(code, location, handler, in_code),
-        imports=frozenset().union(*imports.values()),
     )
 
 

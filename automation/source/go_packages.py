@@ -8,6 +8,7 @@ import functools
 import posixpath
 import re
 from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -15,7 +16,9 @@ from automation.source.code import Code
 from automation.source.go_files import PACKAGE_CLAUSE, imports_of, is_built, locate_handler, module_path
 from automation.source.handler_files import GO_STRINGS_AND_COMMENTS
 
-_IGNORED: Final = re.compile(r"(?:^|/)(?:[._]|(?:vendor|testdata|node_modules)/)|_test\.go$")
+_IGNORED: Final = re.compile(
+    r"(?:^|/)(?:[._]|(?:vendor|testdata|node_modules)/)|_(?:test|windows|darwin)\.go$"
+)
 _MAIN: Final = re.compile(r"^func[ \t]+main\(", re.MULTILINE)
 _LISTEN_CALL: Final = re.compile(r"\.ListenAndServe\(|\bnet\.Listen\(")
 _SERVE_CALL: Final = re.compile(r"\bhttp\.Serve\(|\.ListenAndServeTLS\(|\bhttp\.Server\{")
@@ -112,6 +115,11 @@ class Packages:
             has_one_server=servers == 1 and "net/http/pprof" not in imports,
             reads_port=any(file.reads_port for file in files),
         )
+
+    def list_external_imports(self, folders: Iterable[str]) -> set[str]:
+        """Return the packages outside the project that those in the folders import, also indirectly."""
+        files = (file for folder in folders for file in self._reachable_files(folder))
+        return {name for file in files for name in file.imports} - self._folders_by_import_path.keys()
 
     @functools.cached_property
     def _folders_by_import_path(self) -> dict[str, str]:

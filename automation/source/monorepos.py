@@ -112,9 +112,20 @@ def find_project_root(repository: Collection[str], folder: str, *manifests: str)
 
 def with_workspace_lock(code: Code, repository: Code, folder: str) -> Code:
     """Return a function's files with the lock file of its uv workspace."""
-    candidates = (posixpath.normpath(f"{parent}/{_LOCK}") for parent in PurePosixPath(folder).parents)
-    lock = next((path for path in candidates if path in repository), None)
+    lock = next((path for path in list_inherited_paths(folder, _LOCK) if path in repository), None)
     return code if lock is None or _LOCK in code else code.with_file(_LOCK, repository[lock])
+
+
+def inherits_uv_files(project: Mapping[str, bytes], repository: Collection[str], folder: str) -> bool:
+    """Return whether uv installs the project in `folder`, and finds a lock file or settings above it."""
+    return python_dependencies.detect_dependencies(project, "").files[:1] == (_LOCK,) and any(
+        path in repository for path in list_inherited_paths(folder, _LOCK, "uv.toml")
+    )
+
+
+def list_inherited_paths(folder: str, *names: str) -> list[str]:
+    """Return the paths that files with these names would have above a folder, the nearest first."""
+    return [str(parent / name) for parent in PurePosixPath(folder).parents for name in names]
 
 
 def check_local_packages(

@@ -18,7 +18,7 @@ The module has no side effects.
 
 import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import PurePosixPath
 from types import MappingProxyType
@@ -37,7 +37,13 @@ from automation.source.nodejs_build_scripts import (
     server_build_script,
     uses_development_packages,
 )
-from automation.source.nodejs_project import DEPENDENCY_GROUPS, Packages, read_packages
+from automation.source.nodejs_project import (
+    DEPENDENCY_GROUPS,
+    FOLDER,
+    Packages,
+    read_linked_packages,
+    read_packages,
+)
 from automation.source.start_commands import find_start_command
 from automation.source.typescript import (
     COMPILER,
@@ -51,8 +57,8 @@ from components.settings.builds import INDEX_URL
 HANDLER: Final = re.compile(r"[A-Za-z0-9_@(\[][A-Za-z0-9_@+=,()\[\]./-]{0,300}")
 _SCRIPT: Final = re.compile(r"[\w:.-]+", re.ASCII)
 _MANIFEST: Final = "package.json"
-_LOCK: Final = "package-lock.json"
-_FOLDER_PATTERN: Final = re.compile(r"[\w@.+-]+(?:/[\w@.+-]+)*", re.ASCII)
+_INHERITED_SETTINGS: Final = (".npmrc", ".yarnrc", ".yarnrc.yml", "pnpm-workspace.yaml")
+"""Files that Yarn or pnpm also read in the folders above a project."""
 _EXTENSIONS: Final = (".js", ".mjs", ".cjs", ".ts", ".mts", ".cts")
 """Extensions of modules, in the order in which the wrapper tries them."""
 _WITHOUT_GIT: Final = re.compile(r"slim|alpine")
@@ -113,9 +119,11 @@ def generate_files(
 
     def project_packages_for(*, development: bool = False) -> Packages | None:
         project_packages = read_packages(root.project, git=has_git, development=development)
-        if root.linked or (project_packages and root.place):
-            return replace(project_packages or Packages(), manifests=(), place=root.place, linked=root.linked)
-        return replace(project_packages, member=root.member) if project_packages else None
+        if project_packages is None:
+            return None
+        return _check_parent_folders(
+            replace(project_packages, place=root.place, member=root.member), repository
+        )
 
     packages = project_packages_for(
         development=bool(command and uses_development_packages(code, command.text))
@@ -137,8 +145,8 @@ def generate_files(
                 f"it; run "
                 "`npm install --save-dev typescript`"
             )
-        build_stage = _build_script_stage(tools, entry, dev_packages, folder, script)
-    text = dockerfile(tools, handler, packages, build_stage, folder)
+        build_stage = _build_script_stage(tools, entry, dev_packages, root.linked, folder, script)
+    text = dockerfile(tools, handler, packages, build_stage, folder, root.linked)
     return handler, {**manifests, "Dockerfile": text.encode()}
 
 
@@ -162,8 +170,8 @@ class _ProjectRoot(NamedTuple):
     """Its folder in the code of a monorepo."""
     member: str = ""
     """Its folder if it is a workspace member. The workspace is then the project."""
-    linked: Mapping[str, str] = MappingProxyType({})
-    """Folders of other packages whose files may be imported, each with its npm lock file."""
+    linked: Sequence[Packages] = ()
+    """The dependencies of other packages whose files may be imported."""
 
 
 def _find_project_root(
@@ -186,28 +194,44 @@ def _find_project_root(
     other_folders = sorted(
         candidate
         for candidate in with_dependencies
-        if candidate != root and (not candidate or _FOLDER_PATTERN.fullmatch(candidate))
+        if candidate != root and (not candidate or FOLDER.fullmatch(candidate))
     )
     if root is None:
         if not other_folders:
             return _ProjectRoot(code)
         root = other_folders.pop(0)
-    linked = {
-        candidate or ".": _LOCK if posixpath.join(candidate, _LOCK) in repository else ""
-        for candidate in other_folders
-    }
+    linked = [
+        _check_parent_folders(
+            read_linked_packages(monorepos.files_under(repository, place), place), repository
+        )
+        for place in other_folders
+    ]
     return _ProjectRoot(monorepos.files_under(repository, root), root, linked=linked)
 
 
+def _check_parent_folders(packages: Packages, repository: Mapping[str, bytes]) -> Packages:
+    """Return the packages without `manifests` if files above their folder affect the installation."""
+    settings = monorepos.list_inherited_paths(packages.place, *_INHERITED_SETTINGS)
+    manifests = monorepos.list_inherited_paths(packages.place, _MANIFEST)
+    has_settings = packages.tool != "npm" and any(path in repository for path in settings)
+    is_member = any(read_package_json(repository, path).get("workspaces") for path in manifests)
+    return replace(packages, manifests=()) if has_settings or is_member else packages
+
+
 def dockerfile(
-    tools: Toolchain, handler: str, packages: Packages | None, build_stage: str = "", folder: str = ""
+    tools: Toolchain,
+    handler: str,
+    packages: Packages | None,
+    build_stage: str = "",
+    folder: str = "",
+    linked: Sequence[Packages] = (),
 ) -> str:
     """Return the Dockerfile of a Node.js function. Raises ValueError.
 
     Packages are installed in the code's folder. `build_stage` is the stage that generates the code, if any.
-    `folder` is the function's folder in a monorepo.
+    `folder` is the function's folder in a monorepo, and `linked` has the packages of its shared code.
     """
-    steps = _install_steps(packages, tools, _COPY_BUILD_OUTPUT if build_stage else _COPY_CODE)
+    steps = _install_steps(packages, linked, tools, _COPY_BUILD_OUTPUT if build_stage else _COPY_CODE)
     command = ["node", *(["--enable-source-maps"] if build_stage else []), "/app/wrapper/main.js"]
     return (
         f"{build_stage}FROM {require_match('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
@@ -219,14 +243,21 @@ def dockerfile(
 
 
 def _build_script_stage(
-    tools: Toolchain, entry: str, packages: Packages | None, folder: str, script: str
+    tools: Toolchain,
+    entry: str,
+    packages: Packages | None,
+    linked: Sequence[Packages],
+    folder: str,
+    script: str,
 ) -> str:
     """Return the stage that runs the project's build script. Development packages stay in it."""
-    effective = packages or Packages()
-    steps = "".join(_install_steps(packages, tools, _COPY_CODE))
+    effective = packages or Packages(folders=())
+    steps = "".join(_install_steps(packages, linked, tools, _COPY_CODE))
     # In a workspace, packages are also installed in the top folder.
     installed = [
-        posixpath.relpath(posixpath.join(effective.place, path), folder or ".") for path in effective.folders
+        posixpath.relpath(posixpath.join(project.place, path), folder or ".")
+        for project in (*linked, effective)
+        for path in project.folders
     ]
     remove = "".join(f' && rm -rf "{path}"' for path in installed)
     require_match("script", script, _SCRIPT)
@@ -260,46 +291,54 @@ def _mirror(tools: Toolchain) -> str:
     return require_match("mirror", tools.mirror, INDEX_URL) if tools.mirror else ""
 
 
-def _install_steps(packages: Packages | None, tools: Toolchain, copy_code: str) -> list[str]:
-    """Return the instructions in the order that makes best use of the layer cache."""
-    copy_code = f"{_COPY_WRAPPER}{copy_code}"
-    if packages is None:
-        return [copy_code, "WORKDIR /app\n"]
-    install = _install_command(packages, _mirror(tools))
-    if tools.private and _is_yarn_berry(packages):
-        install = f"{_YARN_CREDENTIALS} && {install} && rm ../.yarnrc.yml"
+def _install_steps(
+    packages: Packages | None, linked: Sequence[Packages], tools: Toolchain, copy_code: str
+) -> list[str]:
+    """Return the instructions in the order that makes best use of the layer cache.
+
+    They start in /app/code, and end in /app.
+    """
+    before_code, after_code = [], []
+    for project in (*linked, *([packages] if packages else [])):
+        install = _install_command(project, _mirror(tools))
+        if tools.private and _is_yarn_berry(project):
+            install = f"{_YARN_CREDENTIALS} && {install} && rm ../.yarnrc.yml"
+        before_code += _run_in(project.place, _install_before_code(project, install))
+        after_code += _run_in(project.place, _install_after_code(project, install))
+    return [*before_code, _COPY_WRAPPER, copy_code, *after_code, "WORKDIR /app\n"]
+
+
+def _run_in(place: str, steps: list[str]) -> list[str]:
+    """Return steps that run in a folder of the code, and then leave it."""
+    return [f"WORKDIR /app/code/{place}\n", *steps, "WORKDIR /app/code\n"] if place and steps else steps
+
+
+def _install_before_code(packages: Packages, install: str) -> list[str]:
+    """Return the steps that install packages from their manifests alone, without install scripts."""
+    if not packages.manifests:
+        return []
+    sources: dict[str, list[str]] = {}
+    for name in packages.manifests:
+        target = posixpath.join(".", posixpath.dirname(name), "")
+        sources.setdefault(target, []).append(posixpath.join("code", packages.place, name))
+    command = f"{_YARN_NO_SCRIPTS}{install}" if _is_yarn_berry(packages) else f"{install} --ignore-scripts"
+    return [*(f"COPY {' '.join(paths)} {target}\n" for target, paths in sources.items()), f"RUN {command}\n"]
+
+
+def _install_after_code(packages: Packages, install: str) -> list[str]:
+    """Return the steps that install packages with the project in place, if they need it."""
     if not packages.manifests:
         remove = "".join(f'rm -rf "{folder}" && ' for folder in packages.foreign)
-        steps = [
-            copy_code,
-            *_linked_package_steps(packages, _mirror(tools)),
-            *_install_without_prepare(packages, f"RUN {remove}{install}\n"),
-        ]
-    else:
-        names = " ".join(f"code/{name}" for name in packages.manifests)
-        without_scripts = (
-            f"{_YARN_NO_SCRIPTS}{install}" if _is_yarn_berry(packages) else f"{install} --ignore-scripts"
-        )
-        steps = [f"COPY {names} ./\n", f"RUN {without_scripts}\n", copy_code]
-        if packages.maybe_scripts:
-            no_scripts_check = "! grep -q hasInstallScript node_modules/.package-lock.json"
-            if packages.tool != "npm":
-                no_scripts_check = f"! ({_FIND_INSTALL_SCRIPTS}) | grep -q ."
-            steps += _install_without_prepare(
-                packages, f"RUN {no_scripts_check} || (rm -rf node_modules && {install})\n"
-            )
-    return [*steps, "WORKDIR /app\n"]
-
-
-def _linked_package_steps(packages: Packages, mirror: str) -> list[str]:
-    """Return the steps that install linked packages and change to the project's folder."""
-    linked = {
-        folder: _install_command(Packages(lock=lock), mirror) for folder, lock in packages.linked.items()
-    }
-    return [
-        *(f"RUN cd {folder} && {install}\n" for folder, install in linked.items()),
-        *([f"WORKDIR /app/code/{packages.place}\n"] if packages.place else []),
-    ]
+        return _install_without_prepare(packages, f"RUN {remove}{install}\n")
+    if not packages.maybe_scripts:
+        return []
+    no_scripts_check = "! grep -q hasInstallScript node_modules/.package-lock.json"
+    if packages.tool != "npm":
+        no_scripts_check = f"! ({_FIND_INSTALL_SCRIPTS}) | grep -q ."
+    installed = " ".join(packages.folders)
+    return _install_without_prepare(
+        packages, f"RUN {no_scripts_check} || (rm -rf {installed} && {install})\n"
+    )
 
 
 def _install_command(packages: Packages, mirror: str) -> str:

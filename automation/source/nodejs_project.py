@@ -7,7 +7,7 @@ manifests. The module has no side effects.
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, Final
@@ -33,13 +33,16 @@ that are not listed.
 DEPENDENCY_GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies", "devDependencies")
 _INSTALL_SCRIPTS: Final = frozenset(("preinstall", "install", "postinstall"))
 _PREPARE_SCRIPTS: Final = frozenset(("prepublish", "preprepare", "prepare", "postprepare"))
-_FILE_REFERENCE_KEYS: Final = frozenset(
-    ("workspaces", "overrides", "patchedDependencies", "packageExtensions")
-)
+_FILE_REFERENCE_KEYS: Final = frozenset(("overrides", "patchedDependencies", "packageExtensions"))
 """Keys of package.json that may point to files of the folder."""
 _YARN_PNPM_FILE_REFERENCE_KEYS: Final = frozenset(("resolutions", "pnpm"))
 _YARN_PNPM_FILES: Final = (".yarn/", ".yarnrc", ".pnp", "pnpm-workspace.")
 """Files that Yarn and pnpm read and npm ignores."""
+
+FOLDER: Final = re.compile(r"[\w@.+-]+(?:/[\w@.+-]+)*", re.ASCII)
+"""A folder that a Dockerfile can name without quotes."""
+_MAX_COPIED_MEMBERS: Final = 20
+"""Each member's manifest is a layer, and container runtimes limit the number of layers."""
 
 _REGISTRY_SPEC: Final = re.compile(
     r"(?:npm:@?[^:@]+@)?(?!\.)[\w^~<>=|*.+ -]*(?<!\.tgz)(?<!\.tar)(?<!\.tar\.gz)"
@@ -87,7 +90,7 @@ class Packages:
     """Whether the tool is configured to reject packages that do not support its Node.js version."""
     foreign: tuple[str, ...] = ()
     """Uploaded folders of packages that were installed on another machine."""
-    folders: tuple[str, ...] = ()
+    folders: tuple[str, ...] = ("node_modules",)
     """All folders that packages are installed in."""
     development: bool = False
     """Whether development dependencies are installed too."""
@@ -97,8 +100,6 @@ class Packages:
     """The project's folder in the code of a monorepo."""
     member: str = ""
     """The project's folder in a workspace. Other members may need packages that it does not."""
-    linked: Mapping[str, str] = field(default_factory=dict)
-    """Other packages in the monorepo that it may link to, by folder, with their npm lock files."""
 
 
 def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = False) -> Packages | None:
@@ -125,12 +126,12 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
         _reject_git_dependencies({**dev_specs, **specs}, locked=bool(lock))
     locked = _decode_config_file(code, lock) if lock else ""
     needs_all_files = (
-        bool(members)
+        (bool(members or package.get("workspaces")) and not (tool == "npm" and _are_plain(code, members)))
         or _reads_other_files(code, package)
         or (tool != "npm" and _yarn_or_pnpm_reads_other_files(code, package))
         or any(marker in locked for marker in ("hasInstallScript", "requiresBuild: true"))
     )
-    manifests = ["package.json", *(name for name in locks if LOCKS[name] == tool), ".npmrc"]
+    manifests = ["package.json", *(name for name in locks if LOCKS[name] == tool), ".npmrc", *members]
     if tool == "yarn":
         manifests.append(".yarnrc.yml")
     folders = {str(PurePosixPath(path).parent / "node_modules") for path in ("package.json", *members)}
@@ -158,6 +159,44 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
         folders=tuple(sorted(folders)),
         development=development,
         unprepared=dict(_manifests_without_prepare(code, [*members, "package.json"])),
+    )
+
+
+def read_linked_packages(code: Mapping[str, bytes], place: str) -> Packages:
+    """Return how npm installs the dependencies of shared code, whose files are `code`."""
+    lock = "package-lock.json" if "package-lock.json" in code else ""
+    package, locked = _manifest(code, "package.json"), _decode_config_file(code, lock)
+    is_plain = _is_plain(code, package) and "hasInstallScript" not in locked
+    names = ("package.json", "package-lock.json", "npm-shrinkwrap.json", ".npmrc")
+    return Packages(
+        lock=lock,
+        manifests=tuple(name for name in names if name in code) if is_plain else (),
+        maybe_scripts='"packages"' not in locked,
+        place=place,
+    )
+
+
+def _are_plain(code: Mapping[str, bytes], members: Sequence[str]) -> bool:
+    """Return whether npm can install a workspace's members from their manifests alone."""
+    folders = [path.removesuffix("package.json") for path in members]
+    packages = [_manifest(code, path) for path in members]
+    other_files = tuple(f"{folder}{name}" for folder in folders for name in ("node_modules/", "binding.gyp"))
+    return (
+        len(members) <= _MAX_COPIED_MEMBERS
+        and all(map(FOLDER.fullmatch, members))
+        and not any(path.startswith(other_files) for path in code)
+        # npm links a member's commands only if their files exist.
+        and all(
+            _is_plain({}, package) and not package.keys() & {"bin", "directories"} for package in packages
+        )
+    )
+
+
+def _is_plain(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
+    """Return whether npm reads only manifests for a package whose `prepare` script it would also run."""
+    scripts = package.get("scripts") or {}
+    return not (
+        _reads_other_files(code, package) or "workspaces" in package or scripts.keys() & _PREPARE_SCRIPTS
     )
 
 

@@ -46,6 +46,8 @@ class MonorepoLocation:
     """The folder whose manifests are used: the function's or one above it."""
     project: Mapping[str, bytes] | None = None
     """The files of that folder. If None, the function's own files are used."""
+    inherits_configuration: bool = False
+    """Whether package managers also read files above that folder, such as a workspace's lock file."""
 
 
 def generate_files(
@@ -84,8 +86,8 @@ def dockerfile(
     project_folder = posixpath.join("code", place.home).rstrip("/")
     in_project = f"RUN cd {project_folder} && python {posixpath.relpath('.', project_folder)}/{_INSTALLER}"
     steps = _COPY_CODE
-    if dependencies.files and dependencies.alone and not place.folder:
-        manifests = "".join(f"COPY code/{name} ./{name}\n" for name in dependencies.files)
+    if dependencies.files and dependencies.alone and not place.inherits_configuration:
+        manifests = "".join(f"COPY {project_folder}/{name} ./{name}\n" for name in dependencies.files)
         steps = f"{manifests}RUN python {_INSTALLER} {manifest_argument} {pip}\n{steps}"
     elif dependencies.files:
         steps += f"{in_project} {manifest_argument} {pip}\n"

@@ -25,6 +25,7 @@ class Context(NamedTuple):
     content_hash: str
     archive: bytes
     files: dict
+    base_layers_hash: str
 
     @property
     def dockerfile(self):
@@ -43,7 +44,8 @@ def context(files, tools=TOOLS, named="", wrapper=None):
     with assembled.archive, tarfile.open(fileobj=assembled.archive) as tar:
         contents = {member.name: tar.extractfile(member).read() for member in tar}
         assembled.archive.seek(0)
-        return Context(assembled.handler, assembled.content_hash, assembled.archive.read(), contents)
+        archive = assembled.archive.read()
+    return Context(assembled.handler, assembled.content_hash, archive, contents, assembled.base_layers_hash)
 
 
 def in_order(text, *parts):

@@ -1,12 +1,14 @@
 """Tests for functions in monorepos: `.funcfolder` and packages outside the function folder."""
 
 import json
+import posixpath
 import re
 
 from automation.source import monorepos
+from automation.source.image_layers import CODE_FOLDERS
 from automation.source.languages import NODEJS, PYTHON
 from automation.source.manifest_files import InvalidManifest
-from tests.automation.source.projects import PY, code, context
+from tests.automation.source.projects import PY, code, context, in_order
 from tests.automation.tables import cases, expect_error
 
 MS, SIX, LOCK = '{"dependencies": {"ms": "2"}}', "six==1.17.0", {"/package-lock.json": "{}"}
@@ -19,32 +21,92 @@ LINKS = {"index.js": "require('prices')", "package.json": LINKED, "/prices/packa
 JS, HERE, PIP = {"index.js": ""}, "WORKDIR /app/code/apps/orders", "wrapper/install_packages.py"
 
 
-@cases(
-    (JS | LOCK | {"/package.json": MS}, ["RUN npm ci"]),
-    (JS | {"/apps/package.json": MS, "/lib/a.js": ""}, ["WORKDIR /app/code/apps", "RUN npm install"]),
-    (JS | LOCK | {"package.json": MS, "/package.json": MS}, ["RUN cd . && npm ci", HERE, "RUN npm install"]),
-    (JS | {"/lib/package.json": MS, "/lib/a.js": ""}, ["WORKDIR /app/code/lib", "RUN npm install"]),
-    (JS | {"package.json": "{}", "/package.json": "{}"}, []),
-    (JS | NPMS | {"package.json": MS}, ["RUN npm ci .*--workspace=apps/orders --include-workspace-root"]),
-    (JS | LINKS | {"/prices/package-lock.json": "{}"}, ["RUN cd prices && npm ci", HERE, "RUN npm install"]),
-    ({"main.py": "", "/requirements.txt": SIX}, [f"RUN cd code && python ../{PIP}"]),
-    ({"main.py": "", "/apps/requirements.txt": SIX, "/requirements.txt": ""}, ["RUN cd code/apps && "]),
-    ({"main.py": "", "requirements.txt": "", "/requirements.txt": SIX}, []),
-    ({"main.py": "", "/common/a.py": ""}, []),
-    (MEMBER | UVS, [f"RUN cd code/apps/orders && python ../../../{PIP} uv.lock pip install "]),
-)
-def test_installs_from_nearest_manifest_or_workspace(files, steps):
+def repository(files):
     """Paths are relative to the function folder. A leading slash means the repository root."""
     named = {path[1:] if path[0] == "/" else f"apps/orders/{path}": text for path, text in files.items()}
-    build_context = context({".funcfolder": "apps/orders\n", **named})
-    lines = [
-        line
-        for line in build_context.dockerfile.splitlines()
-        if line.startswith(("RUN", "WORKDIR /app/code/"))
-    ]
-    *lines, last = [line for line in lines if "precompile" not in line and "hasInstallScript" not in line]
-    assert all(re.match(step, line) for line, step in zip(lines, steps, strict=True)), lines
-    assert (last, build_context.handler) == (HERE, "index.handler" if "index.js" in files else "main.handler")
+    return {".funcfolder": "apps/orders\n", **named}
+
+
+def list_installations(dockerfile):
+    """Return each installation with its folder. A `|` marks where the code is copied."""
+    steps, folder = [], ""
+    for line in dockerfile.splitlines():
+        if line.startswith("WORKDIR "):
+            folder = posixpath.relpath(line.split()[1], "/app/code")
+        elif line in CODE_FOLDERS:
+            steps.append("|")
+        elif line.startswith("RUN ") and not re.search("precompile|^RUN !", line):
+            steps.append(f"{folder}: {line.removeprefix('RUN ')}")
+    return steps
+
+
+SCRIPTED = '{"dependencies": {"ms": "2"}, "scripts": {"prepare": "tsc"}}'
+UV_PROJECT = {"main.py": PY, "pyproject.toml": '[project]\nname = "a"\ndependencies = ["six"]\n'}
+WORKSPACE_INSTALL = ".: npm ci …--workspace=apps/orders --include-workspace-root"
+UV_INSTALL = f"..: cd code/apps/orders && python ../../../{PIP} uv.lock pip install "
+
+
+@cases(
+    (JS | LOCK | {"/package.json": MS}, [".: npm ci", "|"]),
+    (JS | {"package.json": MS, "/lib/a.js": ""}, ["apps/orders: npm install", "|"]),
+    (JS | {"/apps/package.json": MS, "/lib/a.js": ""}, ["apps: npm install", "|"]),
+    (JS | LOCK | {"package.json": MS, "/package.json": MS}, [".: npm ci", "apps/orders: npm install", "|"]),
+    (JS | {"/lib/package.json": MS, "/lib/a.js": ""}, ["lib: npm install", "|"]),
+    (JS | {"package.json": "{}", "/lib/package.json": MS}, ["lib: npm install", "|"]),
+    (JS | {"package.json": MS, "/lib/package.json": SCRIPTED}, ["apps/orders: npm", "|", "lib: npm"]),
+    (JS | {"package.json": MS, "yarn.lock": "", "/.yarnrc": ""}, ["|", "apps/orders: …yarn install"]),
+    (JS | {"package.json": MS, "/apps/package.json": '{"workspaces": ["*"]}'}, ["|", "apps/orders: npm"]),
+    (JS | {"package.json": "{}", "/package.json": "{}"}, ["|"]),
+    (JS | NPMS | {"package.json": MS}, [WORKSPACE_INSTALL, "|"]),
+    (JS | NPMS | {"package.json": '{"bin": "index.js"}'}, ["|", WORKSPACE_INSTALL]),
+    (JS | LINKS | {"/prices/package-lock.json": "{}"}, ["prices: npm ci", "|", "apps/orders: npm install"]),
+    ({"main.py": "", "/requirements.txt": SIX}, [f"..: python {PIP} requirements.txt", "|"]),
+    ({"main.py": "", "/apps/requirements.txt": SIX, "/requirements.txt": ""}, [f"..: python {PIP}", "|"]),
+    ({"main.py": "", "requirements.txt": "", "/requirements.txt": SIX}, ["|"]),
+    ({"main.py": "", "/common/a.py": ""}, ["|"]),
+    (UV_PROJECT | {"uv.lock": ""}, [f"..: python {PIP} uv.lock", "|"]),
+    (UV_PROJECT | {"uv.lock": "", "/uv.toml": ""}, ["|", UV_INSTALL]),
+    (MEMBER | UVS, ["|", UV_INSTALL]),
+)
+def test_installs_from_nearest_manifest_or_workspace(files, steps):
+    build_context = context(repository(files))
+    actual = list_installations(build_context.dockerfile)
+    patterns = [re.escape(step).replace("…", ".*") for step in steps]
+    assert all(re.match(pattern, step) for pattern, step in zip(patterns, actual, strict=True)), actual
+    assert re.findall(r"(?m)^WORKDIR .*", build_context.dockerfile)[-1] == HERE
+    assert build_context.handler == ("index.handler" if "index.js" in files else "main.handler")
+
+
+GO = {
+    "parser.go": 'package orders\nimport "a.test/lib"\nfunc Handler(event any) any { return lib.Word }\n',
+    "go.mod": "module a.test/orders\nrequire a.test/lib v0.0.0\nrequire b.test/sdk v1.0.0\n"
+    "replace a.test/lib => ../../lib\n",
+    "/lib/go.mod": "module a.test/lib\n",
+    "/lib/a.go": 'package lib\nimport "b.test/sdk/s3"\n',
+    "/lib/a_windows.go": 'package lib\nimport "b.test/sdk/windows"\n',
+}
+
+
+@cases(
+    ({"main.py": PY, "requirements.txt": SIX, "/common/a.py": ""}, "/common/a.py", "requirements.txt"),
+    ({"main.py": PY, "/apps/requirements.txt": SIX}, "main.py", "/apps/requirements.txt"),
+    (JS | {"package.json": MS, "/lib/a.js": ""}, "/lib/a.js", "package.json"),
+    (JS | {"package.json": MS, "/lib/package.json": MS}, "index.js", "/lib/package.json"),
+    (JS | NPMS | {"package.json": MS}, "index.js", "/apps/web/package.json"),
+    (GO, "/lib/a.go", "/lib/go.mod"),
+)
+def test_only_a_changed_manifest_needs_a_full_build(files, source, manifest):
+    def hash_base_layers(changed):
+        project = repository(files | {path: f"{files[path]}\n" for path in changed})
+        return context(project).base_layers_hash
+
+    assert "" != hash_base_layers([]) == hash_base_layers([source]) != hash_base_layers([manifest])
+
+
+def test_go_precompiles_the_dependencies_of_shared_code():
+    assert in_order(
+        context(repository(GO)).dockerfile, " go build b.test/sdk/s3 || true\n", "COPY code ./code"
+    )
 
 
 @cases("", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)")

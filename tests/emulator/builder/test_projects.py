@@ -121,6 +121,26 @@ def test_javascript_runs_scripts_without_dev_dependencies(builder, registry):
     assert (image.rootfs / "app/code/package.json").read_text() == files["package.json"]
 
 
+GREETS = json.dumps({"name": "words", "version": "1.0.0", "dependencies": {"greeting": "1.0.0"}})
+WORKSPACE = package(workspaces=["orders", "words"]) | {
+    "orders/package.json": '{"dependencies": {"words": "*"}}'
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("manifests", "shared"), [({"orders/package.json": GREETS}, "../words"), (WORKSPACE, "words")]
+)
+def test_javascript_with_shared_code_installs_packages_once(builder, registry, manifests, shared):
+    files = manifests | {".funcfolder": "orders", "words/package.json": GREETS}
+    files["orders/parser.js"] = f"exports.handler = () => [require('greeting').word, ...require('{shared}')]"
+    for number in (1, 2):
+        files["words/index.js"] = f"module.exports = [require('greeting').word, {number}]"
+        image = builder.build_image(context(builder, files, mirror=registry.mirror("nodejs")), "--cache")
+        assert invoke_image(image) == ["hello", "hello", number]
+        assert ("added " in builder.log) == (number == 1), builder.log
+
+
 @pytest.mark.long
 def test_build_script_must_write_main(builder, registry):
     def context_with_main(main):

@@ -19,11 +19,21 @@ from tests import image_registry
 from tests.emulator.builder.functions import GREETING, assemble, invoke_image
 from tests.projects import PROJECTS, Project
 
-ALL = {**PROJECTS, "a package from an index": Project(GREETING, "hello")}
+SHARED_CODE = {
+    ".funcfolder": "orders\n",
+    "orders/requirements.txt": GREETING["requirements.txt"],
+    "orders/parser.py": "from shared.words import handler\n",
+    "shared/words.py": GREETING["parser.py"],
+}
+WITH_PACKAGES = {
+    "a package from an index": Project(GREETING, "hello"),
+    "shared code, and a package from an index": Project(SHARED_CODE, "hello"),
+}
+ALL = PROJECTS | WITH_PACKAGES
 EDITABLE = ("an editable package with a command", "a folder of a monorepo, with a package beside it")
 """Projects whose last layer is not the code. test_projects.py builds one of them."""
 COMPILED = ("a module of a monorepo in Go", "a Go module with a package and a file")
-LONG = dict.fromkeys((*COMPILED, "a package from an index"), pytest.mark.long)
+LONG = dict.fromkeys((*COMPILED, *WITH_PACKAGES), pytest.mark.long)
 UNUSUAL = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
 
 
