@@ -1,6 +1,6 @@
 """`make bench-activator`: a warm function with and without Knative's activator in its request path.
 
-It has the requirements of `benchmarks.serving`, and the cluster's node must be this machine. Requests go to
+It needs the tools of `benchmarks.serving`, and Knative Serving on a node that is this machine. Requests go to
 the revision's Service, as a gateway sends them.
 """
 
@@ -18,7 +18,7 @@ import psutil
 
 from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import Measured, cpu_seconds, options, publish
-from benchmarks.serving import write_context
+from benchmarks.serving_functions import write_context
 from components.manifests import function
 from tests.node.images import Builder
 from tests.waiting import eventually

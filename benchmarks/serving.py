@@ -1,185 +1,106 @@
-"""`make bench-serving`: cold starts of functions on Knative Serving.
+"""`make bench-serving`: cold starts of functions on Knative Serving, with the defaults of a new stack.
 
-Requires a cluster with Knative Serving (KUBECONFIG) and the image tools of the node tests: root, buildah,
-mmdebstrap, Go, Node.js, and a registry that the cluster pulls from (NODE_REGISTRY). Writes
-benchmarks/results/serving.json.
+The floor is a bare Go server with a function's pod settings, so it measures Kubernetes and Knative. The
+Services take turns. Requests go through the API server's proxy to Knative's activator, where an ingress sends
+them if there are no pods. Writes benchmarks/results/serving.json.
 
-`plain` measures Knative itself: a small Go server, alone in its image, with a function's resources. The
-Services alternate. Requests go through the API server's proxy to Knative's activator, where an ingress sends
-them if there are no pods.
+Requires root, buildah, mmdebstrap, Go, Node.js, npm, and access to PyPI and the npm registry. If no cluster
+is running, it starts the test cluster, installs Serving and removes both afterwards, which also needs
+micromamba. Another cluster (KUBECONFIG) needs Serving, and a registry that it pulls from (NODE_REGISTRY).
 """
 
-import functools
 import os
+import secrets
 import statistics
-import subprocess
-import tarfile
 import tempfile
-import time
-import urllib.request
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from automation.builds import wrappers
-from automation.source import build_context
-from automation.source.code import in_memory
-from automation.source.dockerfile_parts import Toolchain
-from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import options, publish
-from benchmarks.runtimes import BARE
-from components.manifests import function
-from components.manifests.containers import resources
-from components.manifests.metadata import Manifest
+from benchmarks.serving_cluster import provide_serving
+from benchmarks.serving_functions import BEFORE, FLOOR, write_context, write_variants
+from benchmarks.serving_starts import Bench, Phases
+from tests.infrastructure.commands import SetupError, report
+from tests.infrastructure.layout import REGISTRY
 from tests.node.images import Builder
-from tests.waiting import eventually
 
-ROOT: Final = Path(__file__).resolve().parents[1]
-PLAIN: Final = "plain"
-HANDLERS: Final = {"python": "parser.handler", "nodejs": "parser.handler", "go": "parser.Handler"}
-CODE: Final = {
-    "python": {"parser.py": b"def handler(event):\n    return event\n"},
-    "nodejs": {"parser.js": b"exports.handler = (event) => event;\n"},
-    "go": {"parser.go": b"package parser\n\nfunc Handler(event any) any { return event }\n"},
-}
-TARGETS: Final = {"python_more_ms": "<= 100", "nodejs_more_ms": "<= 50", "go_more_ms": "<= 50"}
-_ACTIVATOR: Final = "/api/v1/namespaces/knative-serving/services/http:activator-service:http/proxy/"
-_TIMEOUT_SECONDS: Final = 180
-_SERVER: Final = 'FROM scratch\nCOPY server /server\nUSER 1000:1000\nENTRYPOINT ["/server"]\n'
+__all__ = ["write_context"]  # With `--before`, later releases import it from this module.
+
+MIN_ROUNDS: Final = 20
+"""With fewer starts, the kubelet's random delay decides the result, so it is not compared with the target."""
+TARGETS: Final = {"slowest_minus_floor_seconds": "<= 0.5"}
 
 
-class Bench:
-    """Functions that are scaled to zero, in the benchmark's namespace."""
-
-    def __init__(self, target: Cluster) -> None:
-        self._namespace = target.namespace
-        self._client, self._connection = target.client, target.client.connection
-        self._services = f"/apis/{function.SERVING}/namespaces/{target.namespace}/services"
-
-    def deploy(self, images: Mapping[str, str]) -> None:
-        """Create the Services and wait until all are ready."""
-        core = f"/api/v1/namespaces/{self._namespace}"
-        for name, image in images.items():
-            service = self._plain(image)
-            if name != PLAIN:
-                args = self._function(name, image)
-                self._client.create(f"{core}/serviceaccounts", function.service_account(args))
-                self._client.create(f"{core}/configmaps", function.config_map(args))
-                service = function.knative_service(args)
-            self._client.create(self._services, _with_fast_scale_down(service))
-        for name in images:
-            eventually(functools.partial(self._revision, name), _TIMEOUT_SECONDS)
-
-    def _function(self, name: str, image: str) -> function.FunctionArgs:
-        return function.FunctionArgs(
-            function_name=name,
-            namespace=self._namespace,
-            third_party_id="bench",
-            parser_id=name,
-            image=image,
-            handler=HANDLERS[name],
-            broker="none",
-            broker_url="http://none.invalid",
-            trigger=False,
-        )
-
-    def _plain(self, image: str) -> Manifest:
-        args = function.FunctionArgs
-        container = {"image": image, "resources": resources(args.requests, args.limits)}
-        return {
-            "apiVersion": function.SERVING,
-            "kind": "Service",
-            "metadata": {"name": PLAIN, "namespace": self._namespace},
-            "spec": {"template": {"metadata": {}, "spec": {"containers": [container]}}},
-        }
-
-    def _revision(self, name: str) -> str:
-        status = self._client.get(f"{self._services}/{name}").get("status", {})
-        return str(status.get("latestReadyRevisionName", ""))
-
-    def measure_cold_start(self, name: str) -> float:
-        """Wait until a function has scaled to zero, invoke it, and return the latency in ms."""
-        eventually(lambda: not self._pods(name), _TIMEOUT_SECONDS)
-        headers = {
-            "Content-Type": "application/json",
-            "Ce-Specversion": "1.0",
-            "Ce-Id": "1",
-            "Ce-Type": function.START_EVENT,
-            "Ce-Source": "bench",
-            "Knative-Serving-Namespace": self._namespace,
-            "Knative-Serving-Revision": self._revision(name),
-        }
-        if authorization := self._connection.authorization():
-            headers["Authorization"] = authorization
-        request = urllib.request.Request(self._connection.url + _ACTIVATOR, b"{}", headers)
-        began = time.perf_counter()
-        with urllib.request.urlopen(
-            request, timeout=_TIMEOUT_SECONDS, context=self._connection.tls
-        ) as response:
-            response.read()
-        return (time.perf_counter() - began) * 1000
-
-    def _pods(self, name: str) -> list[Manifest]:
-        """Return all pods. A terminating pod uses node capacity for 30 seconds."""
-        path = f"/api/v1/namespaces/{self._namespace}/pods"
-        return list(self._client.list(path, labels=f"serving.knative.dev/service={name}")["items"])
+def measure(rounds: int, earlier_commit: str) -> dict[str, Any]:
+    """Build and deploy the functions, and return the results of starting each `rounds` times."""
+    with tempfile.TemporaryDirectory(prefix="bench-serving-") as temporary:
+        folder, namespace = Path(temporary), f"bench-{secrets.token_hex(4)}"
+        variants = write_variants(folder / "contexts", earlier_commit)
+        builder = Builder(folder, os.environ.get("NODE_REGISTRY", REGISTRY))
+        with provide_serving(builder, folder) as client:
+            report("building the images")
+            images = builder.functions({name: variant.context for name, variant in variants.items()})
+            client.create("/api/v1/namespaces", {"metadata": {"name": namespace}})
+            try:
+                report("deploying the functions")
+                bench = Bench(client, namespace, variants)
+                bench.deploy(images)
+                starts = measure_rounds(bench, list(variants), rounds)
+            finally:
+                client.delete(f"/api/v1/namespaces/{namespace}", {})
+            version = client.get("/version")["gitVersion"]
+    settings = {"kubernetes": version, "cpu_limit": variants[FLOOR].limits[0]}
+    return settings | ({"before": earlier_commit} if earlier_commit else {}) | summarize(starts)
 
 
-def _with_fast_scale_down(service: Manifest) -> Manifest:
-    """Let Knative remove idle pods after 6 seconds, its minimum. Startup is not affected."""
-    annotations = service["spec"]["template"]["metadata"].setdefault("annotations", {})
-    annotations |= {"autoscaling.knative.dev/window": "6s", "autoscaling.knative.dev/scale-down-delay": "0s"}
-    return service
+def measure_rounds(bench: Bench, names: Sequence[str], rounds: int) -> dict[str, list[Phases]]:
+    """Return the starts of each variant. Each round begins with another one."""
+    starts: dict[str, list[Phases]] = {name: [] for name in names}
+    for number in range(rounds):
+        bench.remove_terminating_pods()
+        first = number % len(names)
+        for name in (*names[first:], *names[:first]):
+            starts[name].append(bench.measure_cold_start(name))
+        latest = ", ".join(f"{name} {starts[name][-1]['response']:.2f} s" for name in names)
+        report(f"round {number + 1} of {rounds}: {latest}")
+    return starts
 
 
-def write_context(folder: Path, language: str, files: Mapping[str, bytes]) -> Path:
-    """Write a function's build context as the control plane does, and return its folder."""
-    code = in_memory(files)
-    tools = Toolchain(
-        base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
-    )
-    wrapper = wrappers.read_wrapper(ROOT / "runtimes" / language / "wrapper")
-    context = build_context.assemble(
-        code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
-    )
-    with context.archive as archive, tarfile.open(fileobj=archive) as tar:
-        tar.extractall(folder / language, filter="data")
-    return folder / language
-
-
-def write_contexts(folder: Path) -> dict[str, Path]:
-    """Write the build contexts of the functions and of the plain server."""
-    for language, files in CODE.items():
-        write_context(folder, language, files)
-    (folder / PLAIN).mkdir(parents=True)
-    (folder / PLAIN / "Dockerfile").write_text(_SERVER)
-    command = ["go", "build", "-ldflags=-s -w", "-o", str(folder / PLAIN / "server"), str(BARE / "server.go")]
-    subprocess.run(command, check=True, env={**os.environ, "CGO_ENABLED": "0"})
-    return {name: folder / name for name in (PLAIN, *CODE)}
-
-
-def measure(rounds: int) -> dict[str, Any]:
-    """Return the median cold starts, and each function's overhead over the plain server."""
-    with tempfile.TemporaryDirectory(prefix="bench-serving-") as folder, cluster(serving=True) as target:
-        bench = Bench(target)
-        builder = Builder(Path(folder), os.environ.get("NODE_REGISTRY", "10.200.0.1:5000"))
-        try:
-            bench.deploy(images := builder.functions(write_contexts(Path(folder) / "contexts")))
-            orders = [
-                [*images][number % len(images) :] + [*images][: number % len(images)]
-                for number in range(rounds)
-            ]
-            samples = [{name: bench.measure_cold_start(name) for name in order} for order in orders]
-        finally:
-            builder.delete_pushed()
-    medians = {name: statistics.median(sample[name] for sample in samples) for name in images}
-    return {
-        "rounds": rounds,
-        **{f"{name}_ms": round(median) for name, median in medians.items()},
-        **{f"{name}_more_ms": round(medians[name] - medians[PLAIN]) for name in CODE},
-        "all_ms": {name: " ".join(str(round(sample[name])) for sample in samples) for name in images},
+def summarize(starts: Mapping[str, Sequence[Phases]]) -> dict[str, Any]:
+    """Return the medians of each variant's phases, and how much later than the floor the slowest responds."""
+    phases = {name: _compute_medians(samples) for name, samples in starts.items()}
+    medians = {name: phases[name]["response"] for name in starts}
+    results: dict[str, Any] = {"rounds": len(starts[FLOOR]), "median_seconds": medians}
+    for prefix, is_earlier in (("", False), ("before_", True)):
+        group = [medians[name] for name in starts if name != FLOOR and name.startswith(BEFORE) == is_earlier]
+        if group and results["rounds"] >= MIN_ROUNDS:
+            results[f"{prefix}slowest_minus_floor_seconds"] = round(max(group) - medians[FLOOR], 3)
+    results |= {f"{name}_phases_seconds": phases[name] for name in starts}
+    results["all_seconds"] = {
+        name: " ".join(f"{start['response']:.2f}" for start in samples) for name, samples in starts.items()
     }
+    return results
+
+
+def _compute_medians(samples: Sequence[Phases]) -> Phases:
+    """Return the median of each phase, the earliest first."""
+    medians = {
+        phase: round(statistics.median(sample[phase] for sample in samples if phase in sample), 3)
+        for phase in samples[0]
+    }
+    return dict(sorted(medians.items(), key=lambda item: item[1]))
 
 
 if __name__ == "__main__":
-    publish("serving", measure(options(__doc__, rounds=(12, "cold starts per variant")).rounds), TARGETS)
+    arguments = options(
+        __doc__,
+        rounds=(MIN_ROUNDS, "cold starts of each variant"),
+        before=("", "a commit whose functions are measured too, built by its source and with its limits"),
+    )
+    if arguments.rounds < 1:
+        raise SystemExit(f"--rounds is {arguments.rounds}; it must be at least 1")
+    try:
+        publish("serving", measure(arguments.rounds, arguments.before), TARGETS)
+    except SetupError as error:
+        raise SystemExit(f"error: {error}") from None

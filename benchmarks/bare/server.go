@@ -47,9 +47,9 @@ func uuid() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:])
 }
 
-func enveloped(id string, result any, took time.Duration) envelope {
+func enveloped(id string, body any, took time.Duration) envelope {
 	spent := metrics{DurationMs: float64(took.Microseconds()) / 1000, MemoryUsedMb: 16.4}
-	return envelope{name, namespace, uuid(), id, result{http.StatusOK, result}, spent}
+	return envelope{name, namespace, uuid(), id, result{http.StatusOK, body}, spent}
 }
 
 func setAttributes(header http.Header, id string) {
@@ -93,5 +93,6 @@ func serve(writer http.ResponseWriter, request *http.Request) {
 
 func main() {
 	http.HandleFunc("/", serve)
+	http.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
 	panic(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
 }

@@ -52,6 +52,9 @@ COPY --chmod=755 node /usr/local/bin/node
 COPY npm /usr/local/lib/node_modules/npm
 RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
 """
+_NPM_TRUST = "ENV NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt\n"
+_WITHOUT_BYTECODE = "RUN find /usr/lib/python3* -name __pycache__ -prune -exec rm -r {} +\n"
+"""The official Python images have no bytecode."""
 
 
 @dataclass(frozen=True)
@@ -113,13 +116,19 @@ class Builder:
     def functions(self, contexts: Mapping[str, Path]) -> dict[str, str]:
         """Build and push images of build contexts, by name; `localhost/tests/{language}` are their bases."""
         try:
-            self._push("tests/python", self._base())
-            self._nodejs()
-            golang.copy_toolchain(self._folder / "golang")
-            dockerfile = f"FROM localhost/tests/python\n{golang.INSTRUCTIONS}"
-            (self._folder / "golang" / "Dockerfile").write_text(dockerfile)
-            self._run("tag", self._build(self._folder / "golang"), "localhost/tests/go")
-            return {name: self._push(name, self._build(folder)) for name, folder in contexts.items()}
+            self._run("tag", self._base(), "localhost/tests/debian")
+            self._copy_npm(self._folder / "nodejs")
+            golang.copy_toolchain(self._folder / "go")
+            bases = {"python": _WITHOUT_BYTECODE, "nodejs": _NPM + _NPM_TRUST, "go": golang.INSTRUCTIONS}
+            for language, instructions in bases.items():
+                (folder := self._folder / language).mkdir(exist_ok=True)
+                (folder / "Dockerfile").write_text(f"FROM localhost/tests/debian\n{instructions}")
+                self._run("tag", self._build(folder), f"localhost/tests/{language}")
+            # Kaniko keeps the times of files. Resetting them would invalidate the bytecode that pip writes.
+            return {
+                name: self._push(name, self._run("build", "--isolation", "chroot", folder))
+                for name, folder in contexts.items()
+            }
         finally:
             self._clear()
 
@@ -142,12 +151,15 @@ class Builder:
             golang.copy_toolchain(self._folder / "executor")
             dockerfile += golang.INSTRUCTIONS
         if shutil.which("npm"):
-            folder = self._folder / "executor"
-            self._copy_program("node", folder)
-            npm = subprocess.check_output(["npm", "root", "--global"], text=True).strip()
-            shutil.copytree(f"{npm}/npm", folder / "npm")
+            self._copy_npm(self._folder / "executor")
             dockerfile += _NPM
         return self._program("executor", dockerfile, "executor.py")
+
+    def _copy_npm(self, folder: Path) -> None:
+        """Copy this machine's Node.js and npm into a build context."""
+        self._copy_program("node", folder)
+        npm = subprocess.check_output(["npm", "root", "--global"], text=True).strip()
+        shutil.copytree(f"{npm}/npm", folder / "npm")
 
     def _copy_program(self, program: str, folder: Path) -> None:
         """Copy a program of this machine into a build context."""

@@ -1,0 +1,61 @@
+"""Provides Knative Serving for `make bench-serving`, on the test cluster if no other cluster has it."""
+
+import contextlib
+import functools
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from benchmarks.serving_functions import NEW_STACK
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client
+from tests.cluster.server import Server
+from tests.infrastructure import cluster
+from tests.infrastructure.commands import require_program
+from tests.infrastructure.kubeconfig import find_kubeconfig
+from tests.infrastructure.layout import Layout
+from tests.knative import gateway, serving
+from tests.knative.installer import Installer
+from tests.node import servers
+from tests.node.images import Builder
+
+ACTIVATOR = f"/apis/apps/v1/namespaces/{serving.NAMESPACE}/deployments/activator"
+
+
+@contextlib.contextmanager
+def provide_serving(builder: Builder, folder: Path) -> Iterator[Client]:
+    """Yield a client of a cluster with Knative Serving. A cluster that this starts is removed afterwards.
+
+    Raises SetupError.
+    """
+    with contextlib.ExitStack() as cleanup:
+        kubeconfig = find_kubeconfig()
+        if kubeconfig is None:
+            layout = Layout.from_environment()
+            require_program("micromamba", "install a cluster DNS")
+            cleanup.callback(cluster.down, layout)
+            cluster.up(layout, with_node=True)
+            cleanup.enter_context(_install_serving(layout, builder, folder))
+            kubeconfig = str(layout.kubeconfig)
+        elif not Server(kubeconfig).exists(ACTIVATOR):
+            remedy = "unset KUBECONFIG" if os.environ.get("KUBECONFIG") else "run `make cluster-down`"
+            raise SystemExit(f"the cluster has no Knative Serving; install it, or {remedy} to get a new one")
+        cleanup.callback(builder.delete_pushed)
+        client = Client(functools.partial(connect, Source(kubeconfig=kubeconfig)))
+        yield cleanup.enter_context(contextlib.closing(client))
+
+
+@contextlib.contextmanager
+def _install_serving(layout: Layout, builder: Builder, folder: Path) -> Iterator[None]:
+    """Install Serving as for a new stack, with a cluster DNS and the stand-in for its gateway."""
+    installer, image = Installer(layout), builder.push_base("tests/base", "1")
+    servers.install(folder / "conda", "coredns")
+    with servers.resolving(Server(str(layout.kubeconfig)), image, folder / "conda"):
+        serving.install(installer, issuer="")
+        # In an environment, Knative's operator sets this variable.
+        if milliseconds := NEW_STACK.get("knativeProbeMilliseconds"):
+            scope, variable = f"--namespace={serving.NAMESPACE}", f"PROBE_FREQUENCY={milliseconds}ms"
+            installer.kubectl("set", "env", "deployment/activator", scope, variable)
+        gateway.install(installer, image)
+        installer.wait_for_deployments(serving.NAMESPACE)
+        yield
