@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from automation.consumer import backoff
 from automation.consumer.routes import Routes
 from components.manifests.amqp_variables import DispatcherVariables
 
@@ -10,9 +11,6 @@ DELIVERED: Final = "delivered"
 DEAD_LETTERED: Final = "dead_lettered"
 DROPPED: Final = "dropped"
 """Delivery outcomes: accepted by the receiver, stored as a dead letter, or had no receiver any more."""
-
-MAX_BACKOFF_SECONDS: Final = 30.0
-_MAX_DOUBLINGS: Final = 32
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -23,8 +21,7 @@ class DispatcherConfig(DispatcherVariables):
 
     def backoff_seconds(self, failures: int) -> float:
         """Return the delay after this many consecutive failures."""
-        delay = self.first_wait_seconds * 2.0 ** min(failures - 1, _MAX_DOUBLINGS)
-        return min(delay, max(self.first_wait_seconds, MAX_BACKOFF_SECONDS))
+        return backoff.compute_delay(self.first_wait_seconds, failures)
 
 
 class DeliveryMetrics(Protocol):

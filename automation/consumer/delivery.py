@@ -8,7 +8,7 @@ import asyncio
 from functools import partial
 from typing import Final, NamedTuple
 
-from automation.consumer import messages
+from automation.consumer import backoff, messages
 from automation.consumer.attempts import Attempts
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.config import DEAD_LETTERED, DELIVERED
@@ -26,12 +26,6 @@ from components.manifests.trigger import MAX_PARALLELISM
 
 _POSTPONE_STEP: Final = 3
 """The step of the backoff after which an event whose function has no known name is tried again."""
-_MAX_JITTER_FACTOR: Final = 1.5
-"""Maximum jitter factor of a retry delay.
-
-Without jitter, events that failed because another event crashed their function would meet that event on every
-retry.
-"""
 _NO_SETTINGS: Final = FunctionSettings()
 
 
@@ -119,8 +113,8 @@ class Deliveries:
                 retries = progress.retries + 1
                 copy = self.copy(message, target, progress._replace(retries=retries))
                 delay = self._config.backoff_seconds(retries)
-                jitter = self._replica.system.random.uniform(1, _MAX_JITTER_FACTOR)
-                if await self._enqueue_retry(copy, self._replica.queues.retry(retries), delay * jitter):
+                jittered = backoff.add_jitter(delay, self._replica.system)
+                if await self._enqueue_retry(copy, self._replica.queues.retry(retries), jittered):
                     self._replica.metrics.count_retry(destination.receiver)
                     return
             await self.outbox.persist(partial(self.dead_letter, message, target, response))

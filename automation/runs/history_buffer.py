@@ -17,8 +17,9 @@ from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
 from automation.logs.sources import revision_of
 from automation.runs.batches import Origin, parse_entries, with_deployment
-from automation.runs.invocation_records import MAX_INVOCATIONS, InvocationRecord, parse_sample
+from automation.runs.invocation_records import InvocationRecord, parse_sample
 from automation.runs.record import milliseconds
+from automation.runs.retention import MAX_INVOCATIONS
 from kn_common.system import REAL, System
 
 STORE_SECONDS: Final = 60.0

@@ -32,7 +32,6 @@ from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.invocation_records import (
-    MAX_INVOCATIONS,
     InvocationRecord,
     PodInvocationBuffer,
     dumps,
@@ -42,6 +41,7 @@ from automation.runs.invocation_records import (
 )
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked, redact_run
+from automation.runs.retention import MAX_INVOCATIONS
 from automation.runs.starts import summarize_starts
 from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings

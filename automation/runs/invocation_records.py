@@ -17,17 +17,10 @@ from automation.events.model import FunctionId
 from automation.logs.invocation_lines import HANDLED, NOT_HANDLED, invocation_end_record
 from automation.logs.lines import PodLine, request_of, timestamp_of
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
+from automation.runs.retention import MAX_INVOCATIONS, MAX_STORED_BYTES, MIN_PER_REVISION, RETENTION
 from automation.runs.starts import Start
 from components import naming
 from components.manifests.invocation_history import HistorySettings
-
-MAX_INVOCATIONS: Final = 500
-"""Number of invocations kept per function with their data. The same number is kept without data."""
-MIN_PER_REVISION: Final = 20
-"""Number of each revision's invocations that later ones do not displace. They are evidence for a rollback."""
-MAX_STORED_BYTES: Final = 1024 * 1024
-"""Maximum size of a function's invocation history in the bucket."""
-RETENTION: Final = datetime.timedelta(days=7)
 
 _CONTINUATION_MARKER: Final = "…"
 """Ends a sample line that continues on the next line."""

@@ -5,7 +5,12 @@ from pathlib import Path
 from typing import Final
 
 from components.delivery_modes import DELIVERIES
-from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS, SOURCE_FILE_BYTES, SOURCE_TOTAL_BYTES
+from components.manifests.function_defaults import (
+    MAX_TIMEOUT_SECONDS,
+    SOURCE_FILE_BYTES,
+    SOURCE_TOTAL_BYTES,
+    TIMEOUT_SECONDS,
+)
 from components.manifests.variable_formats import (
     BACKEND_URL,
     BUCKET,
@@ -106,7 +111,7 @@ class ControlPlaneVariables:
     function_url: str = setting(FUNCTION_URL, _FUNCTION_URL, variable="FUNCTION_URL")
     """URL template of a function, for synchronous invocations. It has `{name}` and `{namespace}`."""
     function_timeout_seconds: int = setting(
-        integer(1, MAX_TIMEOUT_SECONDS), 60, variable="PARSER_TIMEOUT_SECONDS"
+        integer(1, MAX_TIMEOUT_SECONDS), TIMEOUT_SECONDS, variable="PARSER_TIMEOUT_SECONDS"
     )
     """Maximum duration of one invocation."""
     function_log_level: str = setting(_FUNCTION_LOG_LEVEL, "info", variable="FUNCTION_LOG_LEVEL")

@@ -6,6 +6,7 @@ REQUESTS: Final = ("100m", "128Mi")
 LIMITS: Final = ("500m", "512Mi")
 MIN_SCALE: Final = 0
 MAX_SCALE: Final = 10
+TIMEOUT_SECONDS: Final = 60
 MAX_TIMEOUT_SECONDS: Final = 300
 MAX_KEEP_WARM_SECONDS: Final = 3600
 """Knative rejects a longer period (serving, pkg/apis/autoscaling/annotation_validation.go)."""

@@ -11,7 +11,7 @@ import pytest
 from automation.events.configuration import Configuration
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
-from automation.runs import invocation_records
+from automation.runs import invocation_records, retention
 from automation.runs.invocation_history import RunFilter
 from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
@@ -103,8 +103,8 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
         [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
     )
     assert (len(retained), sum(bool(invocation.sample) for invocation in retained), retained[-1]) == (
-        2 * invocation_records.MAX_INVOCATIONS,
-        invocation_records.MAX_INVOCATIONS,
+        2 * retention.MAX_INVOCATIONS,
+        retention.MAX_INVOCATIONS,
         unusual,
     )
 
