@@ -63,7 +63,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "settings.reading": ("settings.stack_configuration",),
     **{
         f"settings.{group}": ("settings.cluster",)
-        for group in ("external_secrets", "knative", "namespaces", "rabbitmq", "secrets", "tls")
+        for group in ("external_secrets", "knative", "namespaces", "secrets", "tls")
     },
 }
 """Maps each old module to the modules that now define its names."""

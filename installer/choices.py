@@ -9,8 +9,9 @@ from typing import Final
 
 from components.manifests.metadata import platform_labels
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
-from components.settings.cluster import KnativeSettings, NeighbourSettings, RabbitmqSettings, TlsSettings
+from components.settings.cluster import KnativeSettings, NeighbourSettings, TlsSettings
 from components.settings.installation import ENV_UP
+from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.stores import CLUSTER, REGISTRY_KEYS, STORAGE_KEYS, StoresSettings
 from doctor import load_balancer, volumes
 from doctor.cluster import Cluster

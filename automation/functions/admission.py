@@ -8,7 +8,7 @@ from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, FunctionId
 from automation.functions import build_results, tenant_images
-from automation.functions.rollout_limits import NO_LIMIT
+from automation.functions.automatic_rollback import NO_LIMIT
 from automation.settings import AutomationSettings
 from components import naming, stages
 from components.manifests.function_connections import FUNCTIONS

@@ -18,10 +18,10 @@ from automation.events.model import (
 )
 from automation.functions import access, replay_tests, replies, revisions
 from automation.functions.authors import with_author
+from automation.functions.automatic_rollback import limit_of, rollback_reason, watched_until
 from automation.functions.commands import ApplyStack
 from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import Decision
-from automation.functions.rollout_limits import limit_of, rollback_reason, watched_until
 from automation.functions.state import (
     Deployment,
     FunctionState,

@@ -25,13 +25,7 @@ from components.settings import values
 from components.settings.approval_rules import GateSettings
 from components.settings.aws import AccessSettings, AwsSettings
 from components.settings.builds import EXECUTOR_IMAGE, BuildSettings
-from components.settings.cluster import (
-    KnativeSettings,
-    NeighbourSettings,
-    RabbitmqSettings,
-    SecretsSettings,
-    TlsSettings,
-)
+from components.settings.cluster import KnativeSettings, NeighbourSettings, SecretsSettings, TlsSettings
 from components.settings.delivery import DeliverySettings
 from components.settings.drift import DriftSettings
 from components.settings.fields import SECRET, BadLine, Group, camel, setting
@@ -42,6 +36,7 @@ from components.settings.installation import InstallationSettings
 from components.settings.observability import ObservabilitySettings
 from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
+from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings

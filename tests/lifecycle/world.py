@@ -13,8 +13,8 @@ from automation.errors import PlatformError
 from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
 from automation.functions.approval_policy import ApprovalOutcome
+from automation.functions.automatic_rollback import FAILURE_GRACE
 from automation.functions.description import describe
-from automation.functions.rollout_limits import FAILURE_GRACE
 from automation.rollouts.rollout_watcher import InvocationCounts, RolloutWatcher
 from components.manifests.function import ROLLOUT
 from components.settings.tenants import TenantSettings
