@@ -27,15 +27,15 @@ class Settings(ProgramSettings, DeadLetterVariables):
 def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with all errors."""
     variables = Variables(environ)
-    values = variables.values(Settings)
+    environment = variables.values(Settings, "environment").get("environment", Settings.environment)
     has_folder = bool(variables.values(FolderSettings, "folder", required=()))
     has_consumer = bool(variables.values(RabbitmqSettings, "internal_queue"))
     settings = Settings(
-        **values,
-        http=read_http(variables, values.get("environment", Settings.environment), MAX_MESSAGE_BYTES),
+        http=read_http(variables, environment, MAX_MESSAGE_BYTES),
         rules=ReplayPolicy(**variables.values(ReplayPolicy), has_consumer=has_consumer),
         folder=variables.group(FolderSettings) if has_folder else None,
         rabbitmq=None if has_folder else _read_rabbitmq(variables),
+        **variables.values(Settings),
     )
     variables.check()
     return settings
