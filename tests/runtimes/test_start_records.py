@@ -7,6 +7,7 @@ import pytest
 from components.manifests.function import OWN_SERVER, WEB
 from tests.runtimes.conftest import by_language, only
 from tests.runtimes.record_server import record_server
+from tests.waiting import eventually
 
 SLOW_MS = 60
 PYTHON_SLEEP = f"import time\ntime.sleep({SLOW_MS / 1000})\n"
@@ -51,6 +52,8 @@ def test_only_the_first_record_describes_the_start(code, handler, run, server):
     function = run(code, HANDLER=handler, **server.variables)
     for _ in range(2):
         function.send({"do": "nothing"}) if code == "actions" else function.request("GET", "/orders")
+        # A web request is recorded after its response, so the next request could overtake it.
+        eventually(lambda: server.records("succeeded"))
     function.stop()
 
     first, second = server.records("succeeded")
