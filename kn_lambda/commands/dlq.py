@@ -49,9 +49,8 @@ def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output:
     """Print dead letters and their recent failed invocations. Return the IDs of those runs."""
     from automation.dead_letters import display
 
-    runs_by_id = (
-        {run["id"]: run for run in service.latest_runs()} if any(map(display.run_of, letters)) else {}
-    )
+    latest_runs = service.latest_runs() if any(map(display.run_of, letters)) else ()
+    runs_by_id = {run["id"]: run for run in latest_runs if _has_error(run)}
     runs = [runs_by_id.get(display.run_of(letter)) for letter in letters]
     rows = [
         (
@@ -62,10 +61,7 @@ def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output:
             output.age(letter["kept_at"]),
             letter["replays"],
             letter["cause"],
-            # A run without an error belongs to another event with the same ID.
-            status_message(run)
-            if run and run["error"]["message"]
-            else display.WORDS.get(letter["cause"], "").lower(),
+            status_message(run) if run else display.WORDS.get(letter["cause"], "").lower(),
         )
         for letter, run in zip(letters, runs, strict=True)
     ]
@@ -74,6 +70,11 @@ def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output:
     )
     output.result(list(map(_for_json_output, letters)), text, [letter["id"] for letter in letters])
     return [run["id"][:RUN_CHARACTERS] for run in runs if run]
+
+
+def _has_error(run: Mapping[str, Any] | None) -> bool:
+    """Return whether a run can explain a dead letter. A healthy run belongs to another event with its ID."""
+    return bool(run and run["error"]["message"])
 
 
 def _for_json_output(letter: Mapping[str, Any]) -> dict[str, Any]:
@@ -90,7 +91,7 @@ def show(args: Namespace, output: Output) -> None:
             build_path("api", "dlq", "letters", _find_letter(service, args)["id"]), **_queue_parameter(args)
         )
         run = display.run_of(letter)[:RUN_CHARACTERS]
-        has_run = run and service.find_as(RunDetailsJson, build_path("runs", run))
+        has_run = run and _has_error(service.find_as(RunDetailsJson, build_path("runs", run)))
     data, poison = display.data_of(letter), " --poison" if args.poison else ""
     details = {
         "function": stages.format_name(display.function_of(letter)),

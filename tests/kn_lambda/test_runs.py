@@ -160,6 +160,10 @@ def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reporte
     assert sent == ([(f"/api/dlq/{path}", fields)] if path else [])
 
 
+RUN_OF_ANOTHER_EVENT = run(1, state="succeeded", error={"message": ""})
+"""An event that repeats this run's ID with other data is dead-lettered."""
+
+
 @cases(
     (
         "ls",
@@ -168,12 +172,8 @@ def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reporte
         True,
     ),
     ("ls", json_response(runs=[]), "0 runtime_error the function's code failed", False),
-    (
-        "ls",
-        json_response(runs=[run(1, state="succeeded", error={"message": ""})]),
-        "0 runtime_error the function's code failed",
-        True,
-    ),
+    ("ls", json_response(runs=[RUN_OF_ANOTHER_EVENT]), f"order 17 - {STORED_AT} 0 runtime_error the", False),
+    ("show abc", json_response(**RUN_OF_ANOTHER_EVENT), "response no vat", False),
     ("show abc", json_response(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
     ("show abc", json_response(404), "function shop/prices event order.paid, order 17 dead-lettered", False),
 )
