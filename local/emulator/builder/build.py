@@ -32,8 +32,6 @@ from local.emulator.images import Image, ImageError, ImageStore, Reference
 
 ENVIRONMENT_FILE = "environment.json"
 """File in the cache folder with the user's package settings, written by `register_builder_images`."""
-_RUNTIME_PREFIXES = {"python": "python", "node": "nodejs", "golang": "go"}
-"""The start of a runtime's name, by the repository of its base image."""
 _START_TIME = time.monotonic()
 
 
@@ -130,21 +128,17 @@ def _resolve_base_image(store: ImageStore, reference: str) -> Image:
     except ImageError as error:
         raise BuildError(
             f"error building image: unable to retrieve image {reference}: MANIFEST_UNKNOWN: {error}. "
-            + _suggest_remedy(store, reference)
+            + _suggest_remedy(store)
         ) from error
 
 
-def _suggest_remedy(store: ImageStore, reference: str) -> str:
-    """Return what to do about a missing base image."""
-    repository = reference.rpartition("/")[2].partition(":")[0]
-    tags = sorted({name for summary in store.list() for name in summary.references[:1] if "/" not in name})
-    if not (language := _RUNTIME_PREFIXES.get(repository)):
-        return f"The local platform has only the base images {', '.join(tags)}; {RUN_WITHOUT_IMAGE}"
-    versions = [tag.partition(":")[2].partition("-")[0] for tag in tags if tag.startswith(f"{repository}:")]
-    alternative = "".join(f", or pass --runtime {language}{version}" for version in versions)
+def _suggest_remedy(store: ImageStore) -> str:
+    """Return what to do about a missing base image. The builder cannot tell who wrote the Dockerfile."""
+    images = sorted({name for summary in store.list() for name in summary.references[:1] if "/" not in name})
     return (
-        "The local platform builds with this machine's programs; put that version on the PATH and restart "
-        f"the platform{alternative}"
+        f"The local platform has only the base images {', '.join(images)}, which it makes from the "
+        "programs on its PATH when it starts. Choose one of those versions with --runtime, or with FROM in "
+        f"your own Dockerfile; {RUN_WITHOUT_IMAGE}"
     )
 
 

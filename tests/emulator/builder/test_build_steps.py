@@ -111,7 +111,7 @@ def test_base_and_stage_files_are_copied_unchanged(builder):
         ("USER ${}", "unsupported modifier"),
         ("FROM nosuch:1", "unable to retrieve image nosuch:1: MANIFEST_UNKNOWN"),
         ("FROM rust:1", "`kn-lambda dev --run COMMAND` runs it without an image"),
-        ("FROM python:2.7-slim", "restart the platform, or pass --runtime python3."),
+        ("FROM python:2.7-slim", "those versions with --runtime, or with FROM in your own Dockerfile"),
         ("COPY none ./", "failed to get fileinfo for none"),
         ("COPY ../log ./", "failed to get fileinfo for ../log"),
         ("RUN ln -s ../.. out\nCOPY Dockerfile out/x", "is outside the image"),
