@@ -1,4 +1,4 @@
-"""Tests database access from three languages, with and without connections, and the guide on state."""
+"""Tests database access from three languages, with and without connections, and the examples of the guide."""
 
 import json
 import re
@@ -196,10 +196,10 @@ def handler(event, context):
 
 
 @pytest.mark.downloads
-def test_state_guide_ignores_duplicate_events(
+def test_database_guide_ignores_duplicate_events(
     environment: Environment, registries: Registries, data: str, storage: Storage, tmp_path: Path
 ) -> None:
-    guide, (storage_url, s3) = read_page("guides/state.md"), storage
+    guide, (storage_url, s3) = read_page("guides/databases.md"), storage
     examples = dict(zip(STATE_EXAMPLES, blocks(guide, "python"), strict=True))
     files = {
         **{f"{name}.py": code for name, code in examples.items()},

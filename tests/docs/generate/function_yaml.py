@@ -196,26 +196,22 @@ FIELDS: Final = {
         "resources: {limits: {cpu: '1', memory: 1Gi}}",
     ),
     "scaling": Field("see the fields below", "scaling: {minReplicas: 1, maxReplicas: 5}"),
-    **_scalar(
-        "scaling.minReplicas", "scaling: {minReplicas: 1}", "handlers.md#scale-to-zero-and-cold-starts"
-    ),
+    **_scalar("scaling.minReplicas", "scaling: {minReplicas: 1}", "scaling.md#scale-to-zero-and-cold-starts"),
     **_scalar("scaling.maxReplicas", "scaling: {maxReplicas: 50}"),
-    **_scalar(
-        "scaling.containerConcurrency", "scaling: {containerConcurrency: 1}", "handlers.md#concurrency"
-    ),
+    **_scalar("scaling.containerConcurrency", "scaling: {containerConcurrency: 1}", "scaling.md#concurrency"),
     **_scalar("scaling.targetConcurrency", "scaling: {targetConcurrency: 5}"),
     **_scalar("scaling.scaleDownDelaySeconds", "scaling: {scaleDownDelaySeconds: 300}"),
     **_scalar(
         "scaling.keepWarmSeconds",
         "scaling: {keepWarmSeconds: 600}",
-        "handlers.md#keep-an-instance-warm",
+        "scaling.md#keep-an-instance-warm",
         default="`functionKeepWarmSeconds` for web functions outside previews (`300` in a new stack); "
         "otherwise `0`",
     ),
     **_scalar(
         "scaling.targetBurstCapacity",
         "scaling: {targetBurstCapacity: 0}",
-        "handlers.md#bypass-the-activator",
+        "scaling.md#bypass-the-activator",
         default="Knative's setting, 211 unless the cluster changes it",
     ),
     "http": Field("none; only a web application serves every request", "http: {}", "web-functions.md"),
@@ -228,7 +224,11 @@ FIELDS: Final = {
         "http: {public: true, signatureFrom: WEBHOOK_KEY}",
         "public-functions.md#signed-requests",
     ),
-    "connections": Field(_NONE, "connections: [orders-db, functions]", "connections.md"),
+    "connections": Field(
+        _NONE,
+        "connections: [orders-db, functions]",
+        "databases.md#allow-egress-to-a-database-or-another-server",
+    ),
     "on": Field(_NONE, "'on': [order.paid]", "custom-events.md#subscribe-to-events"),
     "on[].type": Field("any type", "'on': [{type: [order.sent, order.lost]}]"),
     "on[].source": Field("any source", "'on': [{type: order.paid, source: shop}]"),

@@ -107,7 +107,8 @@ SECTIONS = (
     Section(
         "Cold starts",
         "function(KeepWarm|Limits|Tmp)",
-        "See [Reduce cold starts](../operations/cold-starts.md) for their cost and their limits.",
+        "See [Reduce cold starts](../guides/scaling.md#reduce-cold-starts-in-an-environment) for their "
+        "cost and their limits.",
     ),
     Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),

@@ -1,4 +1,4 @@
-"""Tests a newcomer's first steps after `make run`: hints, tutorial, previews, recipes and templates."""
+"""Tests a newcomer's first steps after `make run`: hints, tutorial, previews, examples and templates."""
 
 import contextlib
 import hmac
@@ -23,7 +23,7 @@ from tests.waiting import eventually
 
 pytestmark = pytest.mark.long
 
-TUTORIAL, RECIPES = read_page("get-started/tutorial.md"), read_page("guides/recipes.md")
+TUTORIAL = read_page("get-started/tutorial.md")
 PAYMENTS = ROOT / "examples" / "payments"
 MAKE_RUN = """
 import sys
@@ -256,27 +256,47 @@ def test_startup_hints_work(home, terminal):
     terminal.wait_for_output('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
 
 
-def test_recipes_deploy_and_respond(terminal):
-    for name, title, file in (
-        ("hook", "Receive a webhook", "app"),
-        ("aws", "Migrate an AWS Lambda function", "lambda_function"),
-    ):
-        (terminal.folder / name).mkdir()
-        (code,) = blocks(section(RECIPES, f"## {title}"), "python")
-        (terminal.folder / name / f"{file}.py").write_text(code)
-    (terminal.folder / "hook" / "requirements.txt").write_text("flask\n")
-    store, deploy = commands(*blocks(section(RECIPES, "## Use a secret"), "sh"))
+def save_example(terminal, text, path):
+    """Save the Python code of a guide's section, and return the section's commands."""
+    (code,), file = blocks(text, "python"), terminal.folder / path
+    file.parent.mkdir()
+    file.write_text(code)
     terminal.run_command("source .venv/bin/activate")
+    return [command for block in blocks(text, "sh") for command in commands(block)]
+
+
+def test_webhook_example_verifies_signatures(terminal):
+    guide = section(read_page("guides/public-functions.md"), "## Receive a webhook")
+    store, deploy = save_example(terminal, guide, "github/app.py")
+    (terminal.folder / "github" / "requirements.txt").write_text("flask\n")
+    (terminal.folder / "github" / "function.yaml").write_text(re.search("`(spec: .+?)`", guide)[1])
 
     assert hint(terminal.run_command(f"echo key | {store}")) == deploy
     url = terminal.run_command(f"{deploy} -q").strip()
-    terminal.run_command("kn-lambda deploy aws")
 
     body = '{"ref": "main"}'
     post = f"curl -s {url}/github --json '{body}' -H 'X-Hub-Signature-256: sha256="
     assert '"main"' in terminal.run_command(f"{post}{hmac.digest(b'key', body.encode(), 'sha256').hex()}'")
     assert "401" in terminal.run_command(f"{post}0'")
-    assert json.loads(terminal.run_command("kn-lambda invoke aws -q")).keys() == {"request", "left"}
+
+
+def test_aws_lambda_example_responds(terminal):
+    deploy, invoke = save_example(terminal, read_page("guides/aws-lambda.md"), "legacy/lambda_function.py")
+
+    terminal.run_command(deploy)
+
+    assert json.loads(terminal.run_command(f"{invoke} -q")).keys() == {"request", "left"}
+
+
+def test_http_handler_example_routes_requests(terminal):
+    guide = section(read_page("guides/web-functions.md"), "## Handle HTTP requests in a handler")
+    save_example(terminal, guide, "routes/handler.py")
+
+    url = terminal.run_command("kn-lambda deploy routes -q").strip()
+
+    post = f"""curl -s {url}/orders --json '{{"item": "tea"}}'"""
+    assert json.loads(terminal.run_command(post)) == {"item": "tea"}
+    assert "not found" in terminal.run_command(f"curl -s {url}/orders")
 
 
 EXPECTED_RESPONSES = {
