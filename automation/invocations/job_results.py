@@ -27,6 +27,7 @@ from automation.runs.store import RunStore
 from automation.settings import BuildLimits
 from components.manifests import job_run
 from components.manifests.function import NUMBER
+from monitor.caller import MAX_BODY_BYTES
 
 Json = Mapping[str, Any]
 
@@ -37,6 +38,11 @@ LEASE_DURATION: Final = datetime.timedelta(seconds=15)
 """Time after which another replica takes over from an unresponsive one."""
 MIN_RETRYABLE_STATUS: Final = 500
 """Lowest response status that is retryable."""
+RESULT_TOO_LARGE: Final = (
+    f"[knative-lambda] the result was not stored, because the response exceeds {MAX_BODY_BYTES // 1024} KiB; "
+    "write it to a bucket, and return its location"
+)
+"""Takes the place of a result that the Job's log has only in part."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
 
@@ -135,6 +141,8 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
         body = untrusted_json.loads_or_text(response["body"])
         fields = body if isinstance(body, dict) else {}
         if response["status"] < MIN_ERROR_STATUS:
+            if response.get("cut"):
+                return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
             result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
             return AttemptOutcome(at, "", result=json.dumps(result["body"] if is_wrapped else result))

@@ -254,3 +254,13 @@ def test_job_ends_with_any_response(status, body, result, message):
         {"status": {"conditions": [complete]}}, None, {"status": status, "body": body}
     )
     assert (end.result, end.message) == (result, message)
+
+
+def test_truncated_response_is_not_stored_as_the_result():
+    complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
+    response = {"status": 200, "body": '{"functionName": "report", "result": {"body": "aa', "cut": True}
+
+    end = job_results.attempt_outcome({"status": {"conditions": [complete]}}, None, response)
+
+    assert "was not stored, because the response exceeds 256 KiB" in json.loads(end.result)
+    assert end.message == ""
