@@ -1,6 +1,8 @@
 """The builder's errors, with Kaniko's messages: the monitor classifies builds by the last lines."""
 
-RUN_WITHOUT_IMAGE = "with spec.runtime.protocol, `kn-lambda dev --run COMMAND` runs it without an image"
+RUN_WITHOUT_IMAGE = (
+    "with spec.runtime.protocol, `kn-lambda dev --run COMMAND` runs the function without an image"
+)
 """The remedy for a Dockerfile that only a real builder can build."""
 
 
