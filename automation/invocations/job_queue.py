@@ -43,7 +43,7 @@ class JobCluster(Protocol):
         """Delete a Job and its pod. A missing Job is not an error."""
 
     def read_response(self, pod: str) -> Json | None:
-        """Return the function's response, with `status` and `body`, or None if there is none."""
+        """Return the function's response, with `status`, `body` and `cut`, or None if there is none."""
 
     def replay_test_jobs(self) -> Sequence[Json]:
         """Return the Jobs of all replay tests."""

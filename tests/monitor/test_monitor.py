@@ -321,6 +321,16 @@ def test_caller_publishes_and_logs_response(status, code, world, capsys):
     assert caller.main(variables) == 2, "the function is gone"
 
 
+@cases((0, False), (1, True))
+def test_caller_marks_a_truncated_response(excess, is_cut, world, capsys):
+    with TinyServer() as function:
+        function.answers.append(Response(200, "a" * (caller.MAX_BODY_BYTES - len('""') + excess)))
+        caller.main(world.variables | {"CALL": "{}", "TIMEOUT_SECONDS": "5", "PORT": str(function.port)})
+
+    (record,) = map(json.loads, capsys.readouterr().out.splitlines())
+    assert (len(record["body"]), record["cut"]) == (caller.MAX_BODY_BYTES, is_cut)
+
+
 def test_caller_ends_if_the_response_cannot_be_published(world):
     event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t"}
     world.broker.answers.append(Response(403))
