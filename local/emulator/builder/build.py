@@ -136,9 +136,9 @@ def _suggest_remedy(store: ImageStore) -> str:
     """Return what to do about a missing base image. The builder cannot tell who wrote the Dockerfile."""
     images = sorted({name for summary in store.list() for name in summary.references[:1] if "/" not in name})
     return (
-        f"The local platform has only the base images {', '.join(images)}. For another version, put its "
-        "program on the PATH and restart the platform. Or choose one of these, as in --runtime python3.N or "
-        f"nodejsN, or with FROM in your own Dockerfile; {RUN_WITHOUT_IMAGE}"
+        f"The local platform has only the base images {', '.join(images)}. For another supported version of "
+        "Python or Node.js, put it on the PATH and restart the platform. Or choose one of these, as in "
+        f"--runtime python3.N or nodejsN, or with FROM in your own Dockerfile; {RUN_WITHOUT_IMAGE}"
     )
 
 
