@@ -328,8 +328,9 @@ def test_all_queried_series_exist(environment: Environment) -> None:
     expected = {
         selector for query in queries for selector in selectors(query) if selector.metric not in NOT_YET
     }
-    # dispatchers are emulated and have no pods
-    expected -= {selector for selector in expected if DISPATCHER_PODS in str(selector)}
+    # Dispatchers are emulated and have no pods. With Triggers, there is no consumer and so no leader.
+    for absent in (DISPATCHER_PODS, '-backlog-internal-leader"'):
+        expected -= {selector for selector in expected if absent in str(selector)}
 
     missing = [
         str(selector)
