@@ -1,10 +1,13 @@
-"""Tests TLS verification, client certificates and proxies."""
+"""Tests TLS verification, client certificates, proxies and idle connections."""
 
 import base64
 import json
+from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 
+from kn_common.kubernetes_client import transport
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, Unreachable
 from tests.certificates import Certificate
@@ -86,3 +89,25 @@ def test_uses_kubeconfig_proxy(server):
     ) == {"ok": True}
     assert server.requests[0].path == "/base/version"
     assert server.requests[0].headers["Host"] == "cluster.invalid"
+
+
+@pytest.mark.parametrize("route", ["plain", "TLS", "proxy"])
+@pytest.mark.parametrize(("idle_seconds", "connections"), [(29, 1), (31, 2)])
+def test_idle_connection_is_replaced_before_the_server_closes_it(
+    localhost, monkeypatch, route, idle_seconds, connections
+):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr(transport, "time", clock)
+    with TinyServer(localhost.server() if route == "TLS" else None) as server:
+        server.handler = lambda request: Response(201, {})
+        config = json.loads(server.kubeconfig())
+        config["clusters"][0]["cluster"] |= {
+            "TLS": {"certificate-authority": str(localhost.file)},
+            "proxy": {"proxy-url": server.url},
+        }.get(route, {})
+        with closing(Client(lambda: connect(Source(kubeconfig=json.dumps(config))))) as client:
+            client.create("/api/v1/namespaces", {})
+            clock.monotonic = lambda: idle_seconds
+            client.create("/api/v1/namespaces", {})
+
+    assert server.connections == connections
