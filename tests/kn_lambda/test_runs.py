@@ -172,7 +172,12 @@ RUN_OF_ANOTHER_EVENT = run(1, state="succeeded", error={"message": ""})
         True,
     ),
     ("ls", json_response(runs=[]), "0 runtime_error the function's code failed", False),
-    ("ls", json_response(runs=[RUN_OF_ANOTHER_EVENT]), f"order 17 - {STORED_AT} 0 runtime_error the", False),
+    (
+        "ls",
+        json_response(runs=[RUN_OF_ANOTHER_EVENT]),
+        f"order 17 - {STORED_AT} 0 runtime_error the function's code failed",
+        False,
+    ),
     ("show abc", json_response(**RUN_OF_ANOTHER_EVENT), "response no vat", False),
     ("show abc", json_response(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
     ("show abc", json_response(404), "function shop/prices event order.paid, order 17 dead-lettered", False),

@@ -2,12 +2,11 @@
 
 import base64
 import json
+import time
 from contextlib import closing
-from types import SimpleNamespace
 
 import pytest
 
-from kn_common.kubernetes_client import transport
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, Unreachable
 from tests.certificates import Certificate
@@ -91,13 +90,10 @@ def test_uses_kubeconfig_proxy(server):
     assert server.requests[0].headers["Host"] == "cluster.invalid"
 
 
+@pytest.mark.virtual_clock
 @pytest.mark.parametrize("route", ["plain", "TLS", "proxy"])
 @pytest.mark.parametrize(("idle_seconds", "connections"), [(29, 1), (31, 2)])
-def test_idle_connection_is_replaced_before_the_server_closes_it(
-    localhost, monkeypatch, route, idle_seconds, connections
-):
-    clock = SimpleNamespace(monotonic=lambda: 0)
-    monkeypatch.setattr(transport, "time", clock)
+def test_idle_connection_is_replaced_before_the_server_closes_it(localhost, route, idle_seconds, connections):
     with TinyServer(localhost.server() if route == "TLS" else None) as server:
         server.handler = lambda request: Response(201, {})
         config = json.loads(server.kubeconfig())
@@ -107,7 +103,7 @@ def test_idle_connection_is_replaced_before_the_server_closes_it(
         }.get(route, {})
         with closing(Client(lambda: connect(Source(kubeconfig=json.dumps(config))))) as client:
             client.create("/api/v1/namespaces", {})
-            clock.monotonic = lambda: idle_seconds
+            time.sleep(idle_seconds)
             client.create("/api/v1/namespaces", {})
 
     assert server.connections == connections
