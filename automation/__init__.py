@@ -13,5 +13,5 @@ The top-level modules belong to no single subject. `ports` has the interfaces to
 package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and `app` creates
 the components from those. All packages use `settings` and `errors`.
 
-Each package is described in its `__init__.py`, and pyproject.toml has the import rules.
+Each package is described in its `__init__.py`, and .importlinter has the import rules.
 """

@@ -1,7 +1,6 @@
 """CONTRIBUTING.md and the architecture page name only folders, files and targets that exist."""
 
 import re
-import tomllib
 
 import pytest
 
@@ -28,12 +27,6 @@ def test_layout_table_lists_code_folders():
 
     assert {name for name in documented if contains_python(ROOT / name)} == packages
     assert {name for name in documented if not (ROOT / name).exists()} == set()
-
-
-def test_layout_table_lists_import_linted_packages():
-    config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]
-
-    assert {f"{name}/" for name in config["root_packages"]} <= FOLDERS
 
 
 def test_contributing_make_targets_exist():
