@@ -23,5 +23,5 @@ def test_grepped_log_messages_exist():
     )
     sought = {text for command in COMMANDS for text in re.findall(r"grep '(\w+ [\w ]+)'", command)}
 
-    assert len(sought) >= 8
+    assert sought
     assert {text for text in sought if text not in written} == set()

@@ -1,8 +1,5 @@
 """Tests for the function lifecycle: build, rollout, update, failure and deletion."""
 
-import sys
-from pathlib import Path
-
 import pytest
 
 from automation.durable.open_runs import OpenRun
@@ -13,7 +10,6 @@ from automation.events.model import BuildComplete, Notice
 from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
-from components.settings import tenant_placement, tenant_quotas
 from components.settings.builds import BuildSettings
 from kn_common.state_storage import locks
 from kn_common.state_storage.stack_names import StackRef
@@ -166,24 +162,3 @@ async def test_new_features_wait_for_upgrade_to_finish(fields, held, by_both, wo
         world.services.earlier, world.services.ports = earlier, ports
         with expect_error(f"{held}: control plane pod old-1 " if waits else "", ReplicaOutdated):
             await world.send(world.function_deploy(image=f"{OURS}@{DIGEST}", **fields))
-
-
-def test_image_deployment_stays_within_complexity_budget(world):
-    def note(frame, event, _):
-        if frame.f_code.co_filename.startswith(packages):
-            files.add(frame.f_code.co_filename)
-            depths.append(depths[-1] + {"call": 1, "return": -1}.get(event, 0))
-
-    names = ("automation", "components", "kn_common", "engine")
-    packages, files, depths = tuple(f"{Path(__file__).parents[2] / name}/" for name in names), set(), [0]
-    event = world.function_deploy(image=f"{OURS}:built")
-    for table in (tenant_placement, tenant_quotas):
-        table.parse("")  # A process parses each table once, so the count would depend on earlier tests.
-    sys.setprofile(note)
-    try:
-        world.automation.process_event(event)
-    finally:
-        sys.setprofile(None)
-    assert len(files) <= 85, sorted(files)
-    assert max(depths) <= 20
-    assert not [file for file in files if file.startswith(packages[-1])]

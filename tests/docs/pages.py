@@ -8,6 +8,7 @@ PAGES = [
     *(ROOT / name for name in ("README.md", "CONTRIBUTING.md", "SECURITY.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
 ]
+NUMBER_WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 
 
 def read_page(name):
@@ -33,6 +34,16 @@ def section(text, title):
 def code_spans(text):
     """Return the contents of all inline code spans."""
     return set(re.findall(r"`([^`\n]+)`", text))
+
+
+def find_numbers(text):
+    """Return the numbers in a text, whether they are digits or words, except in code spans."""
+    words = re.findall(r"\d+(?:,\d{3})*(?:\.\d+)?|\w+", re.sub(r"`[^`]*`", "", text).lower())
+    return {
+        NUMBER_WORDS.index(word) if word in NUMBER_WORDS else float(word.replace(",", ""))
+        for word in words
+        if word in NUMBER_WORDS or word[0].isdecimal()
+    }
 
 
 def rows(text):

@@ -3,26 +3,32 @@
 from automation.durable import open_runs, operations
 from automation.events.configuration import Durable
 from kn_lambda.project_files import collect_contents
-from tests.docs.pages import blocks, read_page, section
+from tests.docs.pages import blocks, find_numbers, read_page, rows, section
 
 PAGE = read_page("guides/durable-functions.md")
 
 
 def test_documented_limits_match_code():
-    days, mebibyte = Durable.timeout_seconds // 86400, 1024 * 1024
-    limits_text = " ".join(PAGE.partition("## Limits")[2].split())
+    mebibyte = 1024 * 1024
+    documented = [find_numbers(row[1]) for row in rows(section(PAGE, "## Limits"))]
 
-    for limit in (
-        f"{days} days",
-        f"{operations.MAX_OPERATIONS:,} operations, {operations.MAX_RUN_BYTES // mebibyte} MB of stored data",
-        f"a result of {operations.MAX_RESULT_BYTES // mebibyte} MB",
-        f"a result of {operations.MAX_PAYLOAD_BYTES // mebibyte} MB",
-        f"{open_runs.MAX_OPEN_RUNS:,} unfinished runs",
-        f"{Durable.retention_days} days, or for `retentionDays`",
+    for limits in (
+        {Durable.timeout_seconds / 86400},
+        {
+            operations.MAX_OPERATIONS,
+            operations.MAX_RUN_BYTES / mebibyte,
+            operations.MAX_RESULT_BYTES / mebibyte,
+        },
+        {open_runs.MAX_OPEN_RUNS},
+        {Durable.retention_days},
     ):
-        assert limit in limits_text
-    assert operations.MAX_FAILURES == 5
-    assert "after five such invocations in a row" in PAGE
+        assert any(limits <= numbers for numbers in documented), limits
+    # This number also occurs in another row, so its own row must match exactly.
+    assert {operations.MAX_PAYLOAD_BYTES / mebibyte} in documented
+
+    # The first paragraph is about the SDK's retries of a step, and has numbers of its own.
+    _, _, crashes = section(PAGE, "## Failure handling").strip().partition("\n\n")
+    assert operations.MAX_FAILURES in find_numbers(crashes.partition("\n#")[0])
 
 
 def test_example_handler_is_detected_as_durable(tmp_path):

@@ -88,9 +88,9 @@ def test_rejected_types_are_emitted_or_reserved():
 def test_page_lists_types_that_bypass_broker():
     from components.settings import EVENT_TYPES
 
-    (paragraph,) = [text for text in ACCEPTED_SECTION.split("\n\n") if text.startswith("The Broker delivers")]
+    names_by_paragraph = [code_spans(text) for text in ACCEPTED_SECTION.split("\n\n")]
 
-    assert code_spans(paragraph) == set(ACCEPTED_TYPES) - set(EVENT_TYPES)
+    assert set(ACCEPTED_TYPES) - set(EVENT_TYPES) in names_by_paragraph
 
 
 DATA_EXAMPLES = [

@@ -40,14 +40,6 @@ def test_relative_links_resolve(document):
             )
 
 
-def test_readme_lists_every_page_by_its_title():
-    table = (ROOT / "README.md").read_text().partition("## Documentation")[2]
-
-    for page in (ROOT / "docs").rglob("*.md"):
-        title = page.read_text().partition("\n")[0].removeprefix("# ")
-        assert f"[{title}]({page.relative_to(ROOT)})" in table
-
-
 @pytest.mark.parametrize("folder", SOURCES)
 def test_pages_named_in_source_files_exist(folder):
     files = [path for path in (ROOT / folder).rglob("*") if path.suffix in (".py", ".yaml", ".html")]

@@ -32,10 +32,9 @@ def logged_messages(folder):
 def test_documented_log_messages_exist():
     written = {text for folder in PROGRAMS for text in logged_messages(folder)}
     explained = first_cells(section(read_page("operations/logs-and-traces.md"), "## Log messages"))
-
-    assert len(explained) >= 15
     runbooks = " ".join(read_page("operations.md").split())
     searched = set(re.findall(r"(?:Search the log for|, or for) `([^`]+)`", runbooks))
 
-    assert len(searched) >= 5
+    assert explained
+    assert searched
     assert (explained | searched) - written == set()

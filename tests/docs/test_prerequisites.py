@@ -10,7 +10,7 @@ from components.manifests.trigger import DISPATCHER
 from doctor.capacity import ZERO, pod_requests
 from tests import external_data
 from tests.components.pulumi_mocks import environment
-from tests.docs.pages import ROOT, read_page
+from tests.docs.pages import ROOT, find_numbers, read_page, section
 
 TEXT = read_page("get-started/install.md")
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
@@ -51,6 +51,10 @@ def test_documented_capacity_matches_manifests(name: str, delivery: str) -> None
 
 def test_documented_build_and_function_capacity() -> None:
     build = EXECUTOR + MONITOR_COMPUTE
+    prose = re.sub(r"(?m)^\|.*", "", section(TEXT, "### Cluster capacity"))
+    # Other requests have the same values, so the numbers are compared by sentence.
+    documented = [find_numbers(sentence) for sentence in re.split(r"\.\s", prose)]
+    build_requests = {round(build.cpu_requests / 1000, 1), round(build.memory_requests / 1024, 1)}
 
-    assert f"{build.cpu_requests / 1000:.1f} cores and {build.memory_requests / 1024:.1f} GiB" in TEXT
-    assert f"{DISPATCHER.cpu_requests / 1000:.2f} cores for the dispatcher of each function" in TEXT
+    assert any(build_requests <= numbers for numbers in documented)
+    assert {DISPATCHER.cpu_requests / 1000} in documented

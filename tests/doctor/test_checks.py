@@ -3,6 +3,7 @@
 A finding is written as `state: observation → remedy`.
 """
 
+import re
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -433,7 +434,8 @@ def test_operator_order_and_releases_match_docs(place, operator):
     commands = " ".join((DOCS / "operations" / "monitoring.md").read_text().replace("\\\n", "").split())
 
     assert set(operator.after) <= {earlier.name for earlier in operators.OPERATORS[:place]}
-    assert f"| {release}{'' if operator.tried else ', CRDs only'} |" in row
+    documented_release, caveat = re.match(r" ([\d.]+)(.*) ", row.split("|")[3]).groups()
+    assert (documented_release, bool(caveat)) == (release, not operator.tried)
     is_chart = "prometheus" in operator.name
     assert operator.install in commands if is_chart else operator.release in operator.install
 

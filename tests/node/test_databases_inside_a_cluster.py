@@ -205,7 +205,7 @@ def test_database_guide_ignores_duplicate_events(
         **{f"{name}.py": code for name, code in examples.items()},
         "parser.py": STATE_HANDLER,
         "function.yaml": textwrap.dedent(re.search(r"```yaml\n(.*?) *```", guide, re.DOTALL)[1]),
-        "requirements.txt": "\n".join(re.findall(r"Add `(\S+)` to\s+requirements.txt", guide)),
+        "requirements.txt": "\n".join(re.findall(r"`(\S+)`[^`.]*requirements\.txt", guide)),
     }
     for folder in ("state", "packages"):
         (tmp_path / folder).mkdir()

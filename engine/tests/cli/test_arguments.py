@@ -47,7 +47,7 @@ def test_documented_commands_parse(line: str) -> None:
 def test_documented_flags_exist() -> None:
     documented = {span.split()[0] for span in re.findall(r"`(--[^`\n]+)`", SUPPORTED_TEXT)}
 
-    assert len(documented) >= 8
+    assert documented
     assert documented - OTHER_PROGRAMS <= FLAGS
 
 

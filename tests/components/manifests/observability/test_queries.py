@@ -168,6 +168,7 @@ def test_every_alert_has_runbook():
     assert set(re.findall(r"\]\(#([\w-]+)\)", PAGE)) <= headings
     assert runbooks == [*dict.fromkeys(alert.name for alert in alerts(SCOPE))]
     for alert in alerts(SCOPE):
-        time = "immediately" if alert.lasts == "0m" else f"after {alert.lasts.removesuffix('m')} min"
-        assert f"{alert.severity}, {time}" in " ".join(part(f"### {alert.name}").split())
-        assert "\n- " in part(f"### {alert.name}")
+        runbook = " ".join(part(f"### {alert.name}").split())
+        # The delay is the first number in the sentence after the severity. An immediate alert has none.
+        delays = re.findall(rf"(?i)\b{alert.severity}\b[^.\d]*(\d*)", runbook)
+        assert alert.lasts in {f"{minutes or 0}m" for minutes in delays}, alert.name
