@@ -1,6 +1,6 @@
-"""Replicas of this release and of the previous one change the same record in turn.
+"""Replicas of this release and of the second 0.2.0 release change the same record in turn.
 
-The previous release's state machine runs in a process of its own. Steps are expressions, which each release
+The earlier release's state machine runs in a process of its own. Steps are expressions, which each release
 evaluates with its own `scenarios`.
 """
 
@@ -68,7 +68,7 @@ def play(tmp_path_factory):
                 else:
                     print(json.dumps([record, steps]), file=old.stdin, flush=True)
                     record = old.stdout.readline()
-                    assert record, "the previous release has crashed"
+                    assert record, "the earlier release has crashed"
             return record
 
         yield play
