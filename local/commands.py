@@ -18,7 +18,7 @@ from rich.text import Text
 from automation.source.languages import detect
 from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
-from local import stack, start_message
+from local import events_example, stack, start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError
 from local.deploy import DeployFailed, Deployment, Example
@@ -67,8 +67,11 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
         _report(deployments, console)
         failed = [d.timeline.failure for d in deployments if d.timeline.failure]
         console.print()
+        if not await events_example.run(session.data, console):
+            failed.append(events_example.SCRIPT)
+        console.print()
         if failed:
-            print_failure(console, "failed", f"{len(failed)} of {len(deployments)}; logs: {session.data}")
+            print_failure(console, "failed", f"{len(failed)} of {len(deployments) + 1}; logs: {session.data}")
         else:
             elapsed = duration(time.monotonic() - started_at)
             console.print(f"[green]ok[/green]: all results are correct; total time {elapsed}")

@@ -72,6 +72,7 @@ def test_demo_succeeds_and_leaves_no_process(tmp_path):
 
     assert status == 0, output
     assert "duration of each phase" in output
+    assert '{"block": 7, "total": 42}' in output
     assert "all results are correct" in output
     skipped = "".join(line for line in output.splitlines() if line.startswith("  skipped "))
     assert [
