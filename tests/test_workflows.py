@@ -1,0 +1,85 @@
+"""Checks the GitHub workflows and the kind job against the rest of the repository, without running them."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from components.settings import PlatformSettings
+from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from tests.infrastructure.layout import KUBERNETES_VERSION
+from tests.infrastructure.pulumi_cli import CLI_VERSION
+from tests.kind.installation import NAMESPACE, NODE_IMAGE, STACK_KEYS, Installation
+from tests.on_the_path import needs
+
+ROOT = Path(__file__).parents[1]
+WORKFLOWS = sorted(ROOT.glob(".github/workflows/*.yml"))
+
+
+def list_step_values(key):
+    """Return a key's value in each step of the workflows and of the setup action."""
+    jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
+    action = yaml.safe_load((ROOT / ".github/actions/setup/action.yml").read_text())["runs"]
+    return [step[key] for job in (*jobs, action) for step in job["steps"] if key in step]
+
+
+@needs("actionlint")
+def test_workflows_pass_actionlint():
+    result = subprocess.run(["actionlint", *WORKFLOWS], cwd=ROOT, capture_output=True, text=True)
+
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+def test_make_targets_exist():
+    used = set(re.findall(r"^[^#\n]*\bmake ([\w-]+)", "\n".join(list_step_values("run")), re.M))
+    defined = set(re.findall(r"^([\w-]+):", (ROOT / "Makefile").read_text(), re.M))
+
+    assert used
+    assert used - defined == set()
+
+
+def test_actions_are_pinned_to_commits():
+    for action in list_step_values("uses"):
+        assert re.fullmatch(r"\./\S+|\S+@[0-9a-f]{40}", action)
+
+
+def test_kind_job_uses_the_tested_versions():
+    inputs = {name: value for values in list_step_values("with") for name, value in values.items()}
+
+    assert f"v{inputs['pulumi-version']}" == CLI_VERSION
+    assert inputs["kubectl_version"] == f"v{KUBERNETES_VERSION}"
+    assert f":v{KUBERNETES_VERSION}@" in NODE_IMAGE
+
+
+def test_kind_stack_keys_are_valid():
+    defaults = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+
+    assert PlatformSettings.parse({"environment": "dev"} | defaults | STACK_KEYS).namespace == NAMESPACE
+
+
+def test_kind_job_ignores_the_settings_of_the_user(tmp_path, monkeypatch):
+    for name in ("KUBECONFIG", "KN_LAMBDA_SERVER", "PULUMI_BACKEND_URL", "PULUMI_STACK", "XDG_CONFIG_HOME"):
+        monkeypatch.setenv(name, "production")
+    script = "echo $KUBECONFIG $KN_LAMBDA_SERVER $PULUMI_BACKEND_URL $PULUMI_STACK $XDG_CONFIG_HOME"
+
+    output = Installation(tmp_path).run("sh", "-c", script)
+
+    assert output == f"{tmp_path}/kubeconfig {tmp_path.as_uri()} {tmp_path}/config\n"
+
+
+def test_kind_job_retries_only_webhook_errors_and_deletes_its_cluster(tmp_path):
+    installation, commands, errors = Installation(tmp_path), [], ["failed calling webhook", "forbidden"]
+
+    def run(*command):
+        commands.append(command)
+        if command[0] == "pulumi":
+            raise subprocess.CalledProcessError(1, command, errors.pop(0), "")
+
+    installation.run = run
+    with pytest.raises(subprocess.CalledProcessError), installation.create_cluster():
+        installation.deploy_stack()
+
+    assert not errors
+    assert commands[-1] == ("kind", "delete", "cluster", f"--name={installation.cluster_name}")
