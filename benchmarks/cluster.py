@@ -69,7 +69,7 @@ def install_definitions(client: Client) -> None:
             present.add(name)
     if missing := _NEEDED - present:
         names = " and ".join(sorted(missing))
-        raise SystemExit(f"the cluster does not know {names}: install Knative on it, or set TEST_DATA")
+        raise SystemExit(f"the cluster does not know {names}: install Knative on it, or run `make test-data`")
 
 
 def _is_established(client: Client, name: str) -> bool:

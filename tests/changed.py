@@ -46,7 +46,7 @@ _END = pytest.StashKey[float]()
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip the test if the time limit has passed."""
     if time.monotonic() > item.config.stash[_END]:
-        pytest.skip("the minute was over: `make test` runs them all")
+        pytest.skip("the minute was over: `make test-all` runs them all")
 
 
 def affected_tests(changes: Sequence[str]) -> list[str]:

@@ -1,7 +1,7 @@
 """Summarizes the JUnit reports of a CI run, and decides whether the run passed.
 
-The run fails if a test failed, if a test was skipped for a reason that is not allowed, or if a report is
-missing or has no test that passed.
+The run fails if a test failed, if a test was skipped for a reason that is not allowed, if a report is
+missing, if no test passed, or if the reports have fewer or more tests than the run's tier.
 """
 
 import argparse
@@ -17,6 +17,7 @@ from pathlib import Path
 class Results:
     """The outcomes of the tests in one or more reports."""
 
+    total: int = 0
     passed: int = 0
     failed: list[str] = field(default_factory=list)
     """Names of the tests that failed, and problems of whole reports."""
@@ -34,7 +35,7 @@ class Results:
         outcomes: dict[str, list[ET.Element]] = {}
         for case in cases:
             outcomes.setdefault(f"{case.get('classname')}::{case.get('name')}", []).extend(case)
-        passed_before = self.passed
+        self.total += len(outcomes)
         for name, elements in outcomes.items():
             by_tag = {element.tag: element for element in elements}
             if by_tag.keys() & {"failure", "error"}:
@@ -43,8 +44,6 @@ class Results:
                 self.skipped[" ".join(by_tag["skipped"].get("message", "").split())] += 1
             else:
                 self.passed += 1
-        if self.passed == passed_before:
-            self.failed.append(f"no test passed in {path.stem}")
 
 
 def summarize(results: Results, allowed_skips: Collection[str]) -> tuple[list[str], bool]:
@@ -67,10 +66,18 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("reports", nargs="*", type=Path, help="the JUnit report of each test target")
     parser.add_argument("--allow-skip", action="append", default=[], metavar="REASON")
     parser.add_argument("--failed-step", action="append", default=[], metavar="STEP")
+    parser.add_argument("--collected", type=int, metavar="COUNT", help="the number of tests in the tier")
     options = parser.parse_args(arguments)
     results = Results(failed=options.failed_step)
     for report in options.reports:
         results.add_report(report)
+    if options.reports and not results.passed and not results.failed:
+        results.failed.append("no test passed")
+    if options.collected not in (None, results.total):
+        results.failed.append(
+            f"the tier has {options.collected} tests, but {results.total} were reported; "
+            "each must be in exactly one of the run's targets in .ci/run"
+        )
     lines, has_passed = summarize(results, options.allow_skip)
     print("\n".join(lines))  # noqa: T201
     return 0 if has_passed else 1

@@ -57,7 +57,8 @@ PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
 """A CRD that is not in the test data."""
 
 MARKED_FOLDERS = {
-    Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "knative", "node", "rabbitmq")
+    Path(__file__).parent / mark: mark
+    for mark in ("browser", "cluster", "kind", "knative", "node", "rabbitmq")
 }
 """Each test in one of these folders has the mark of its name."""
 

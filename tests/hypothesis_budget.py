@@ -1,6 +1,6 @@
 """The number of examples for property tests: a few fixed ones, or many random ones.
 
-`HYPOTHESIS_PROFILE=long make test PYTEST_ARGS=tests/automation/events` runs the long search.
+`HYPOTHESIS_PROFILE=long make test-all PYTEST_ARGS=tests/automation/events` runs the long search.
 """
 
 import os

@@ -82,9 +82,26 @@ TEARDOWN_FAILED = '<testcase classname="a" name="one"><error/></testcase>'
         pytest.param(f"<s>{PASSED}{SKIPPED}</s>", [], 0, "1 passed, 0 failed, 1 skipped", id="allowed skip"),
         pytest.param(f"<s>{SKIPPED}</s>", [], 1, "0 passed, 1 failed, 1 skipped", id="nothing ran"),
         pytest.param(
-            f"<s>{PASSED}{TEARDOWN_FAILED}</s>", [], 1, "0 passed, 2 failed, 0 skipped", id="teardown"
+            f"<s>{PASSED}{TEARDOWN_FAILED}</s>", [], 1, "0 passed, 1 failed, 0 skipped", id="teardown"
         ),
         pytest.param(f"<s>{PASSED}", [], 1, "0 passed, 1 failed, 0 skipped", id="truncated report"),
+        pytest.param(
+            f"<s>{PASSED}{SKIPPED}</s>",
+            ["--collected=2"],
+            0,
+            "1 passed, 0 failed, 1 skipped",
+            id="whole tier",
+        ),
+        pytest.param(
+            f"<s>{PASSED}</s>", ["--collected=2"], 1, "1 passed, 1 failed, 0 skipped", id="omitted test"
+        ),
+        pytest.param(
+            f"<s>{PASSED}{SKIPPED}</s>",
+            ["--collected=1"],
+            1,
+            "1 passed, 1 failed, 1 skipped",
+            id="extra test",
+        ),
         pytest.param(None, [], 1, "0 passed, 1 failed, 0 skipped", id="missing report"),
         pytest.param(
             f"<s>{PASSED}</s>", ["--failed-step=lint"], 1, "1 passed, 1 failed, 0 skipped", id="step"

@@ -13,6 +13,8 @@ from tests.infrastructure.layout import KUBERNETES_VERSION
 from tests.infrastructure.pulumi_cli import CLI_VERSION
 from tests.kind.installation import NAMESPACE, NODE_IMAGE, STACK_KEYS, Installation
 from tests.on_the_path import needs
+from tests.release_tools import STEPS_BY_RUN
+from tests.tiers import Tier
 
 ROOT = Path(__file__).parents[1]
 WORKFLOWS = sorted(ROOT.glob(".github/workflows/*.yml"))
@@ -38,6 +40,15 @@ def test_make_targets_exist():
 
     assert used
     assert used - defined == set()
+
+
+def test_release_check_has_a_job_and_tools_for_each_tier():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/release-check.yml").read_text())
+    usage = subprocess.run([ROOT / ".ci/run", "unknown"], capture_output=True, text=True).stderr
+    release_runs = set(Tier) - {Tier.QUICK, Tier.GATE, Tier.KIND}
+
+    assert set(workflow["jobs"]["check"]["strategy"]["matrix"]["run"]) == release_runs == set(STEPS_BY_RUN)
+    assert set(re.search(r"one run:(.*)", usage)[1].split()) == {Tier.GATE, *release_runs}
 
 
 def test_actions_are_pinned_to_commits():

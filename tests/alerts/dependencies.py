@@ -2,8 +2,7 @@
 
 import base64
 import contextlib
-import os
-import subprocess
+import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -13,6 +12,8 @@ import boto3
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from tests import certificate_authority
 from tests.cluster.server import Manifest, Server, path_of
+from tests.infrastructure import go
+from tests.infrastructure.layout import CACHE
 from tests.node import servers
 from tests.node.connecting import is_reachable
 from tests.node.storage import DEFAULT_BUCKETS, KEY
@@ -44,13 +45,16 @@ management.ssl.keyfile = {0}/amqp/tls.key
 
 
 def install(folder: Path) -> None:
-    """Installs the programs.
-
-    kube-state-metrics has no package, so Go builds it. The first build takes minutes.
-    """
+    """Install the programs."""
     servers.install(folder, "minio-server", "rabbitmq-server>=4", "prometheus")
-    variables = {**os.environ, "GOBIN": str(folder / "bin"), "CGO_ENABLED": "0"}
-    subprocess.run(["go", "install", "k8s.io/kube-state-metrics/v2@v2.16.0"], env=variables, check=True)
+    shutil.copy(build_kube_state_metrics(), folder / "bin" / KUBE_STATE_METRICS)
+
+
+def build_kube_state_metrics() -> Path:
+    """Build the program unless it is cached, and return it. It has no package."""
+    module, version = "k8s.io/kube-state-metrics/v2", "v2.16.0"
+    target = CACHE / "bin" / f"{KUBE_STATE_METRICS}-{version}"
+    return go.build(target, module, CACHE / "src" / KUBE_STATE_METRICS, [f"require {module} {version}"])
 
 
 class DependencyPods:

@@ -39,6 +39,7 @@ ROUNDS_SECONDS = 150
 """The control plane's 30-second loops, retries and function restarts are not sped up."""
 
 pytestmark = [
+    pytest.mark.alerts,
     pytest.mark.skipif(not SPEED, reason="takes 40 minutes; run `make test-alerts`"),
     pytest.mark.timeout(2400),
 ]

@@ -1,11 +1,10 @@
 """Fixtures of the engine contract tests: an engine, a fake cloud and a stack.
 
-Every test that uses `engine` runs once per engine. The Pulumi engine's tests are skipped unless `pulumi` is
-on the PATH.
+Every test that uses `engine` runs once per engine. The Pulumi engine's tests are skipped unless a current
+`pulumi` is on the PATH.
 """
 
 import contextlib
-import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from tests import salts
 from tests.contract.engines import PASSPHRASE, make_engine
 from tests.contract.fake_cloud import FakeCloud
 from tests.contract.plugin import serving
-from tests.on_the_path import needs
+from tests.on_the_path import explain_unusable, needs
 
 needs_cli = needs("pulumi")
 
@@ -60,7 +59,7 @@ def stack() -> StackRef:
 @pytest.fixture(scope="session")
 def workers() -> Iterator[Workers | None]:
     """Worker processes for all tests: starting one takes longer than an update."""
-    if shutil.which("pulumi") is None:
+    if explain_unusable("pulumi"):
         yield None
         return
     pool = Workers(cli.find())

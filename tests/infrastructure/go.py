@@ -1,10 +1,11 @@
 """Builds static programs from Go modules."""
 
 import json
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from tests.infrastructure.commands import report, require_program, run
+from tests.infrastructure.commands import SetupError, report, require_program, run
 
 _VARIABLES = {"GOFLAGS": "-mod=mod -buildvcs=false", "CGO_ENABLED": "0", "GOWORK": "off"}
 # Without debug information and with fewer garbage collections, the compiler needs a fifth less CPU time.
@@ -30,6 +31,8 @@ def build(
     """
     if target.exists():
         return target
+    if run_name := os.environ.get("RELEASE_RUN"):  # set by .ci/run, whose time limit excludes compiling
+        raise SetupError(f"{target.name} is not built; run `make release-tools RUN={run_name}` first")
     require_program("go", f"build {target.name}")
     report(f"building {target.name} (cached for later runs)")
     for folder in (workspace, target.parent):

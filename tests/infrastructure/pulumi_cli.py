@@ -10,6 +10,7 @@ from pathlib import Path
 from tests.infrastructure import go
 from tests.infrastructure.commands import SetupError
 
+DEFAULT_FOLDER = Path("~/.cache/pulumi-cli")
 CLI_MODULE, CLI_VERSION = "github.com/pulumi/pulumi/pkg/v3", "v3.274.1"
 PLUGIN_MODULE = "github.com/pulumi/pulumi-kubernetes/provider/v4"
 PLUGIN_VERSION = "v4.0.0-20260115033456-f47bc2d6f199"
@@ -42,9 +43,7 @@ def build(folder: Path, *, plugin: bool) -> Path:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.infrastructure.pulumi_cli", description=__doc__)
     parser.add_argument("--plugin", action="store_true", help="also build the Kubernetes plugin")
-    parser.add_argument(
-        "folder", nargs="?", type=Path, default="~/.cache/pulumi-cli", help="default: %(default)s"
-    )
+    parser.add_argument("folder", nargs="?", type=Path, default=DEFAULT_FOLDER, help="default: %(default)s")
     arguments = parser.parse_args()
     try:
         sys.stdout.write(f"{build(arguments.folder.expanduser().resolve(), plugin=arguments.plugin)}\n")

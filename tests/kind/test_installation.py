@@ -13,8 +13,10 @@ PROGRAMS = ("docker", "kind", "kubectl", "pulumi", "pulumi-language-python")
 
 
 @pytest.mark.timeout(3600)
-def test_function_responds_through_kourier_and_preview_has_no_changes(tmp_path):
-    # A skip would let the workflow pass without an installation.
+def test_function_responds_through_kourier_and_preview_has_no_changes(tmp_path, pytestconfig):
+    if pytestconfig.option.markexpr != "kind":  # a plain `pytest` must not create a cluster
+        pytest.skip("this test runs only with `make test-kind`")
+    # A skip for a missing program would let the workflow pass without an installation.
     if missing := [program for program in PROGRAMS if not shutil.which(program)]:
         remedy = "install Docker, kind, kubectl and an official release of Pulumi"
         pytest.fail(f"not on the PATH: {', '.join(missing)}; {remedy}", pytrace=False)

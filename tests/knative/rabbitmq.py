@@ -28,9 +28,13 @@ def install(installer: Installer) -> None:
     installer.apply(_without_certificates(_read(installer, TOPOLOGY_OPERATOR, ENABLE_WEBHOOKS="false")))
 
 
+def name_operator(module: Module) -> str:
+    return module.path.split("/")[2]
+
+
 def provide_operator_image(installer: Installer, module: Module) -> dict[str, str]:
     """Import an operator's image, and return it by the reference in its manifests."""
-    name = module.path.split("/")[2]
+    name = name_operator(module)
     return {f"ghcr.io/rabbitmq/{name}:latest": installer.provide_image(module, "cmd", name)}
 
 

@@ -39,6 +39,19 @@ _REGISTRY_FILES = {
 }
 
 
+def build_programs() -> None:
+    """Build the programs of all images, without a cluster. They include those of tests/knative."""
+    _build_knative(SERVING)
+    if (releases.EVENTING_RABBITMQ_FOLDER / "rabbitmq-broker.yaml").exists():
+        _build_knative(EVENTING, _STARTED_EVENTING_WORKLOADS)
+    for name in ("operator", "webhook"):
+        programs.build(OPERATOR, f"cmd/{name}", f"operator-{name}")
+    for module in (CLUSTER_OPERATOR, TOPOLOGY_OPERATOR):
+        programs.build(module, "cmd", rabbitmq.name_operator(module))
+    programs.build_command(kaniko.KANIKO, "executor")
+    programs.build_command(VERSITYGW, "versitygw")
+
+
 def write_release_files(installer: Installer, folder: Path, python_image: str) -> None:
     """Write the operators' release files, and import their images."""
     files = releases.read_release_files(installer)
@@ -71,17 +84,23 @@ def import_images(installer: Installer) -> None:
 
 
 def _import_knative(installer: Installer, module: Module, workloads: tuple[str, ...] = ()) -> None:
-    """Build and import the images of Serving or Eventing: those of `workloads`, or else all."""
+    for image, program in _build_knative(module, workloads).items():
+        images.import_program(installer.layout, _name(installer, image), program)
+
+
+def _build_knative(module: Module, workloads: tuple[str, ...] = ()) -> dict[str, Path]:
+    """Return the programs of Serving or Eventing by image: those of `workloads`, or else all."""
+    built = {}
     part = module.path.rpartition("/")[2]
     released = load_releases()[PINNED_VERSION][part].images
     for image in {released[key] for key in released if not workloads or key.partition("/")[0] in workloads}:
         path, package = re.search(r"(knative\.dev/\w+)/(.+)@", image).groups()
         name = package.rpartition("/")[2]
         if path == module.path:
-            program = programs.build(module, package, f"{part}-{name}")
+            built[image] = programs.build(module, package, f"{part}-{name}")
         else:  # The migration Jobs' program is in a library.
-            program = programs.build(SERVING.find_dependency(path), package, name)
-        images.import_program(installer.layout, _name(installer, image), program)
+            built[image] = programs.build(SERVING.find_dependency(path), package, name)
+    return built
 
 
 def _import_eventing_rabbitmq(installer: Installer, broker: list[Manifest], source: list[Manifest]) -> None:
