@@ -58,6 +58,8 @@ QUICK_PATHS = (
     "tests/runtimes/python/test_server.py",
     "tests/runtimes/test_events.py",
     "tests/runtimes/test_invocations.py",
+    "tests/runtimes/test_parity.py",
+    "tests/runtimes/test_replies.py",
     "tests/service/rest/test_functions.py",
     "tests/service/test_build_results.py",
     "tests/service/test_events.py",

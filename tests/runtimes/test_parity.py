@@ -35,17 +35,28 @@ def parse_response(raw: bytes) -> NormalizedResponse:
 
 
 @pytest.mark.parametrize("table", TABLES)
+def test_request_gets_expected_response(common, table) -> None:
+    function = common("whole", REPORT_REFUSED="true")
+    mismatches = [
+        f"{name}: {response!s:.1200}"
+        for name, request, wanted in table()
+        if not wanted(response := parse_response(function.raw(request, ends=False)))
+    ]
+    assert not mismatches, "\n".join(mismatches)
+
+
+@pytest.mark.parametrize("table", TABLES)
 def test_same_request_gets_same_response(shared, table) -> None:
     # Rejections include the event, so that it is compared too.
     functions = {language: shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES}
     mismatches = []
-    for name, request, wanted in table():
+    for name, request, _ in table():
         responses = {
             runtime: parse_response(function.raw(request, ends=False))
             for runtime, function in functions.items()
         }
         first, *others = (response._replace(message="") for response in responses.values())
-        if others != [first, first] or not all(map(wanted, responses.values())):
+        if others != [first, first]:
             mismatches += [name, *(f"    {runtime}: {responses[runtime]!s:.1200}" for runtime in responses)]
     assert not mismatches, "\n".join(mismatches)
 
