@@ -8,6 +8,8 @@ from tests.waiting import eventually
 
 DEFERRED = 'knative_lambda_delivery_deferrals_total{receiver="function"}'
 DROPPED = 'knative_lambda_deliveries_total{outcome="dropped",receiver="nobody"}'
+BURST = 20
+"""Events to send in a row, so that one reuses a routing decision. It expires between two polls of a test."""
 
 
 def start_two(replica, **variables):

@@ -5,6 +5,8 @@ import json
 import threading
 from collections import Counter
 
+from tests.waiting import eventually
+
 
 class Subscriber(http.server.ThreadingHTTPServer):
     """Returns scripted statuses by event ID, and 200 by default."""
@@ -16,6 +18,8 @@ class Subscriber(http.server.ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.seen, self.paths = [], []
         """The ID, status, headers and body of each finished request, and its path."""
+        self.arrived = []
+        """The ID of each request, whether or not it has finished."""
         self.answers = {}
         """Statuses by event ID. The last one repeats."""
         self.replies, self.bodies = {}, {}
@@ -30,6 +34,11 @@ class Subscriber(http.server.ThreadingHTTPServer):
     def hold(self, path):
         """Let the requests for a path hang until `release_all`."""
         self.gates[path] = threading.Event()
+
+    def wait_for_arrivals(self, count):
+        """Return the IDs of the first requests. Events have no order, so these need not be the first sent."""
+        eventually(lambda: len(self.arrived) >= count)
+        return self.arrived[:count]
 
     def release_all(self):
         for gate in self.gates.values():
@@ -55,6 +64,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["content-length"]))
         name = self.headers.get("ce-id") or json.loads(body)["id"]
         with server.lock:
+            server.arrived.append(name)
             server.running[path] += 1
             server.peak[path] = max(server.peak[path], server.running[path])
         if gate := server.gates.get(path):

@@ -13,6 +13,7 @@ from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, TYPE
 from tests.rabbitmq.senders import (
+    BURST,
     DEFERRED,
     DROPPED,
     decide,
@@ -173,7 +174,8 @@ def test_reuses_a_decision_briefly_and_only_for_its_origin(replica, subscriber):
     consumer, names = replica(), (f"e-{number}" for number in itertools.count())
 
     def is_reused():
-        post(consumer, next(names), "order.paid")
+        for _ in range(BURST):
+            post(consumer, next(names), "order.paid")
         return subscriber.paths.count(path("a")) > subscriber.paths.count("/foreign-events")
 
     eventually(is_reused)
@@ -201,7 +203,8 @@ def test_skips_responses_without_subscribers(replica, subscriber):
     consumer, numbers = replica(), itertools.count()
 
     def is_skipped():
-        post(consumer, f"r-{next(numbers)}", RESPONSE)
+        for _ in range(BURST):
+            post(consumer, f"r-{next(numbers)}", RESPONSE)
         return consumer.metric(DROPPED)
 
     eventually(is_skipped)
@@ -324,6 +327,6 @@ def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, ra
     subscriber.release_all()
 
     # The source gets the interrupted event and the new one. The consumer delivers the backlog and the retry.
-    for_broker = {"busy-0", "new-0"}
+    for_broker = {*subscriber.wait_for_arrivals(1), "new-0"}
     eventually(lambda: {message.headers["ce-id"] for message in source} == for_broker)
     eventually(lambda: for_broker | set(subscriber.delivered()) == set(names) and look[0]() == 0)

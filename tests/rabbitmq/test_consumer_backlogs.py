@@ -9,7 +9,17 @@ from components.manifests.consumer import COMPUTE, PREFETCH
 from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import backlog_queue
 from tests.rabbitmq.conftest import ARGS
-from tests.rabbitmq.senders import DROPPED, decide, invoke, list_backlogs, path, post, queue_depths, start_two
+from tests.rabbitmq.senders import (
+    BURST,
+    DROPPED,
+    decide,
+    invoke,
+    list_backlogs,
+    path,
+    post,
+    queue_depths,
+    start_two,
+)
 from tests.waiting import eventually
 
 QUEUE = backlog_queue(ARGS.events_queue, "lambda-acme-busy")
@@ -69,7 +79,7 @@ def test_full_backlog_pushes_back_and_delivers_what_was_accepted(replica, subscr
 def test_custom_event_is_rejected_only_if_no_subscriber_has_room(replica, subscriber):
     consumer = replica(BACKLOG_BYTES="2000")
     decide(subscriber, "/foreign-events", "busy", reusable=True)
-    eventually(lambda: post(consumer, "e", "order.paid").status_code == 429)
+    eventually(lambda: any(post(consumer, "e", "order.paid").status_code == 429 for _ in range(BURST)))
 
     decide(subscriber, "/foreign-events", "busy", "idle", reusable=True)
 
@@ -133,7 +143,7 @@ def test_backlog_is_deleted_with_its_function(replica, subscriber):
 
     eventually(lambda: consumer.metric(DROPPED) == 28 and not list_backlogs(consumer))
     subscriber.settings.update(busy=settings)
-    subscriber.answers.update({"busy-0": [404], "busy-1": [404]})
+    subscriber.answers.update({name: [404] for name in subscriber.wait_for_arrivals(2)})
     subscriber.release_all()
     post(consumer, "new", subject="busy")
     eventually(lambda: subscriber.delivered() == ["new"] and consumer.metric(DROPPED) == 30)
@@ -160,7 +170,8 @@ def test_purge_removes_all_events_that_are_not_running(replica, subscriber, look
 
     eventually(lambda: not list_backlogs(consumer))
     subscriber.release_all()
-    eventually(lambda: look[0]() == 0 and sorted(subscriber.delivered()) == ["busy-0", "busy-1"])
+    running = sorted(subscriber.wait_for_arrivals(2))
+    eventually(lambda: look[0]() == 0 and sorted(subscriber.delivered()) == running)
 
 
 def test_backlog_survives_all_replicas_and_its_queue_is_then_deleted(replica, subscriber, rabbit, vhost):
