@@ -2,12 +2,14 @@
 
 import asyncio
 import os
+import signal
 import sys
 from pathlib import Path
 from typing import Final
 
 from rich.console import Console
 
+from kn_lambda.child_processes import with_parent_death_signal
 from local import stack
 from local.processes import ROOT
 from local.progress import literal_text
@@ -24,9 +26,7 @@ async def run(data: Path, console: Console) -> bool:
     # The user's AWS profile must not affect the local storage.
     variables = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
     process = await asyncio.create_subprocess_exec(
-        sys.executable,
-        ROOT / SCRIPT,
-        data,
+        *with_parent_death_signal([sys.executable, str(ROOT / SCRIPT), str(data)], signal.SIGKILL),
         env=variables | {"AWS_CONFIG_FILE": os.devnull},
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,

@@ -1,7 +1,7 @@
 """Summarizes the JUnit reports of a CI run, and decides whether the run passed.
 
 The run fails if a test failed, if a test was skipped for a reason that is not allowed, if a report is
-missing, if no test passed, or if the reports have fewer or more tests than the run's tier.
+missing or has no test that passed, or if the reports have fewer or more tests than the run's tier.
 """
 
 import argparse
@@ -24,7 +24,7 @@ class Results:
     skipped: Counter[str] = field(default_factory=Counter)
     """Number of skipped tests by reason. A test that fails as expected counts as skipped."""
 
-    def add_report(self, path: Path) -> None:
+    def add_report(self, path: Path, *, may_skip_all: bool = False) -> None:
         """Count the tests of one report."""
         try:
             cases = ET.parse(path).getroot().iter("testcase")
@@ -36,6 +36,7 @@ class Results:
         for case in cases:
             outcomes.setdefault(f"{case.get('classname')}::{case.get('name')}", []).extend(case)
         self.total += len(outcomes)
+        passed_before = self.passed
         for name, elements in outcomes.items():
             by_tag = {element.tag: element for element in elements}
             if by_tag.keys() & {"failure", "error"}:
@@ -44,6 +45,8 @@ class Results:
                 self.skipped[" ".join(by_tag["skipped"].get("message", "").split())] += 1
             else:
                 self.passed += 1
+        if self.passed == passed_before and not may_skip_all:
+            self.failed.append(f"no test passed in {path.stem}")
 
 
 def summarize(results: Results, allowed_skips: Collection[str]) -> tuple[list[str], bool]:
@@ -66,13 +69,12 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("reports", nargs="*", type=Path, help="the JUnit report of each test target")
     parser.add_argument("--allow-skip", action="append", default=[], metavar="REASON")
     parser.add_argument("--failed-step", action="append", default=[], metavar="STEP")
+    parser.add_argument("--may-skip-all", metavar="TARGET", help="a target in which no test has to pass")
     parser.add_argument("--collected", type=int, metavar="COUNT", help="the number of tests in the tier")
     options = parser.parse_args(arguments)
     results = Results(failed=options.failed_step)
     for report in options.reports:
-        results.add_report(report)
-    if options.reports and not results.passed and not results.failed:
-        results.failed.append("no test passed")
+        results.add_report(report, may_skip_all=report.stem == options.may_skip_all)
     if options.collected not in (None, results.total):
         results.failed.append(
             f"the tier has {options.collected} tests, but {results.total} were reported; "

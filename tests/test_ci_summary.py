@@ -82,7 +82,7 @@ TEARDOWN_FAILED = '<testcase classname="a" name="one"><error/></testcase>'
         pytest.param(f"<s>{PASSED}{SKIPPED}</s>", [], 0, "1 passed, 0 failed, 1 skipped", id="allowed skip"),
         pytest.param(f"<s>{SKIPPED}</s>", [], 1, "0 passed, 1 failed, 1 skipped", id="nothing ran"),
         pytest.param(
-            f"<s>{PASSED}{TEARDOWN_FAILED}</s>", [], 1, "0 passed, 1 failed, 0 skipped", id="teardown"
+            f"<s>{PASSED}{TEARDOWN_FAILED}</s>", [], 1, "0 passed, 2 failed, 0 skipped", id="teardown"
         ),
         pytest.param(f"<s>{PASSED}", [], 1, "0 passed, 1 failed, 0 skipped", id="truncated report"),
         pytest.param(
@@ -115,3 +115,12 @@ def test_status_and_last_line(report, options, status, last_line, tmp_path, caps
 
     assert ci_summary.main([str(path), "--allow-skip=no tool", *options]) == status
     assert capsys.readouterr().out.splitlines()[-1] == last_line
+
+
+@pytest.mark.parametrize(("exempt_target", "status"), [("passed", 1), ("skipped", 0)])
+def test_each_target_must_pass_a_test_unless_it_is_exempt(exempt_target, status, tmp_path):
+    (tmp_path / "passed.xml").write_text(f"<s>{PASSED}</s>")
+    (tmp_path / "skipped.xml").write_text(f"<s>{SKIPPED}</s>")
+    options = ["--allow-skip=no tool", f"--may-skip-all={exempt_target}"]
+
+    assert ci_summary.main([*map(str, tmp_path.glob("*.xml")), *options]) == status

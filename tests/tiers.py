@@ -139,7 +139,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Import only the files of the quick tier. All files would take a quarter of its time in each worker."""
+    """Import only the files of the quick tier. Each worker would otherwise import all of them."""
     if config.option.tier != [Tier.QUICK]:
         return None
     name = f"{collection_path.relative_to(ROOT)}/"
