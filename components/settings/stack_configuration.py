@@ -38,6 +38,7 @@ from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
 from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
+from components.settings.release_defaults import RELEASE_DEFAULTS, select_defaults
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
@@ -112,6 +113,13 @@ class PlatformSettings(Group):
     (`knative-lambda-broker-{env}`) and the buckets.
 
     Default: required.
+    """
+    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "")
+    """Release whose defaults the stack uses. Keys that are set take precedence.
+
+    Set it in every new stack. An upgrade of the platform never changes it.
+
+    Default: none; the stack keeps the defaults of release 0.3.
     """
     namespace: str = setting(values.label, derived=lambda environment, _: naming.namespace(environment))
     """Namespace of the platform and its functions.
@@ -309,10 +317,8 @@ class PlatformSettings(Group):
         ]
         if not texts.get("environment"):  # the only key without a default
             problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
-        texts = {
-            **texts,
-            **{key: text for key, text in derive_store_keys(texts).items() if not texts.get(key)},
-        }
+        implied = select_defaults(texts) | derive_store_keys(texts)
+        texts = {**texts, **{key: text for key, text in implied.items() if not texts.get(key)}}
         parsed, invalid_groups = _read(texts, secrets or {}, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
         environment = parsed[""].get("environment", "")

@@ -1,0 +1,52 @@
+"""The defaults that the stack key `defaults` selects.
+
+A field's own default never changes, because existing stacks rely on it. A release puts better defaults into
+a row of this table instead. A row has no name, region, volume or RabbitMQ version, so that an existing stack
+can adopt it without losing data.
+"""
+
+import json
+from collections.abc import Mapping
+from typing import Final
+
+TENANT_QUOTAS: Final = {
+    "functions": 15,
+    "instances": 150,
+    "cpuMillicores": 16_000,
+    "memoryMib": 24_576,
+    "storageMib": 4096,
+    "stages": 10,
+    "secrets": 30,
+    "eventsPerSecond": 200,
+}
+"""Room for 15 functions and one Job with the default settings. Storage is 40% of the in-cluster volume."""
+
+RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
+    "v0.4": {
+        "eventingSharedTriggers": "true",  # saves 20 dispatcher pods
+        "functionKeepWarmSeconds": "300",  # web functions have fewer cold starts
+        "functionLimitsMillicores": "1000",  # instances start without CPU throttling
+        "functionLoopDetection": "true",
+        "knativeEventingMinimal": "true",  # saves 7 pods that the platform does not use
+        "knativeProbeMilliseconds": "50",  # requests reach a new instance sooner
+        "parserStartReply": "false",  # saves deliveries for each invocation
+        "registryUnusedImageMinutes": "1440",
+        "serviceConsole": "true",
+        "serviceDeployManagesTokens": "false",
+        "serviceImageBuild": "true",  # pins the image by its digest
+        "tenantIsolation": "true",
+        "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
+        "waitForReady": "true",
+    },
+}
+"""Values by release and key, oldest release first. The `v` keeps YAML from reading 0.10 as 0.1."""
+
+CURRENT_DEFAULTS: Final = [*RELEASE_DEFAULTS][-1]
+
+
+def select_defaults(texts: Mapping[str, str]) -> dict[str, str]:
+    """Return the row that a stack's configuration selects. It is empty without the key `defaults`."""
+    row = dict(RELEASE_DEFAULTS.get(texts.get("defaults", "").lower(), {}))
+    if texts.get("serviceImageBuild", "").lower() == "false" and not texts.get("serviceImage"):
+        row.pop("waitForReady", None)  # The image is pushed after the update that creates its repository.
+    return row
