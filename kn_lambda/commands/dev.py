@@ -156,6 +156,9 @@ def _run_application(
         )
     output.info(f"starting {', '.join(folders)}; press Ctrl-C to stop")
     output.info(f"  to publish an event: kn-lambda send TYPE DATA --server {server.url}")
+    for runner in runners:  # An event would otherwise miss the subscribers that are not registered yet.
+        with contextlib.suppress(CommandError):  # Its runner reports the error.
+            runner.register()
     with server.running():
         _run_all(runners)
 
@@ -174,9 +177,6 @@ def _announce_url(port: int, output: Output, _function: RunningFunction, _has_cr
 
 def _run_all(runners: Sequence[FunctionRunner]) -> None:
     """Run each function in a thread until this thread is interrupted, or one of them fails."""
-    for runner in runners:  # before any function can publish
-        with contextlib.suppress(CommandError):  # Its runner reports the error.
-            runner.register()
     defects: queue.SimpleQueue[Exception] = queue.SimpleQueue()
 
     def run(runner: FunctionRunner) -> None:
