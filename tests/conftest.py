@@ -15,6 +15,7 @@ from tests import external_data
 from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 from tests.servers import nobody  # noqa: F401 - a fixture
+from tests.waiting import eventually
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders
@@ -170,10 +171,31 @@ def _install(files: Iterable[Path], kubeconfig: str, providers: "KubernetesProvi
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     with open(kubeconfig) as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        installed = {
-            item["metadata"]["name"] for item in provider._addressing.cluster().client.list(path)["items"]
-        }
+        client = provider._addressing.cluster().client
+        installed = {item["metadata"]["name"] for item in client.list(path)["items"]}
         for file in files:
             (document,) = decode(file.read_text())
             if document["metadata"]["name"] not in installed:
                 provider.create(urn=urn, inputs=document, timeout=30)
+        _wait_for_quota_controller(client)
+
+
+def _wait_for_quota_controller(client: Any) -> None:
+    """Wait until quotas count Knative Services.
+
+    The controller discovers kinds every 30 seconds. A quota that is older than that discovery rejects the
+    kind until the controller's next resync, five minutes later.
+    """
+    path, counted = "/api/v1/namespaces/kube-public/resourcequotas", "count/services.serving.knative.dev"
+
+    def is_counted() -> bool:
+        quota = client.create(
+            path, {"metadata": {"generateName": "probe-"}, "spec": {"hard": {counted: "1"}}}
+        )
+        quota_path = f"{path}/{quota['metadata']['name']}"
+        try:
+            return counted in eventually(lambda: client.get(quota_path).get("status")).get("used", {})
+        finally:
+            client.delete(quota_path, {})
+
+    eventually(is_counted, 120)

@@ -212,7 +212,7 @@ def _translate_errors(verb: str, manifest: Mapping[str, Any]) -> Iterator[None]:
         raise ObjectRequestFailed(
             f"cannot {verb} {target}: {error.message}",
             is_unanswered=error.code >= 500,
-            is_unavailable=error.code in (409, 429),
+            is_unavailable=error.code in (409, 429) or error.is_admission_unavailable,
         ) from error
     except (Unreachable, ConfigError) as error:
         raise ObjectRequestFailed(f"cannot {verb} {target}: {error}", is_unanswered=True) from error

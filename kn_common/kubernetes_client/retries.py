@@ -1,8 +1,8 @@
 """The retry and timeout policy for API server requests.
 
 - After a 429, or a 503 with Retry-After, the server did nothing, so any request can be retried. The same
-  applies to a create's 409 about another object, and to a webhook that did not respond, because webhooks run
-  before anything is stored.
+  applies to a create's 409 about another object, and to a webhook or a quota that is not ready, because
+  admission control runs before anything is stored.
 - A server that refuses connections received no request. If it responded recently, it is restarting.
 - After other server errors and broken connections, the request may have taken effect. Reads are retried.
   Writes are retried only if the server asks for it and they are idempotent, which excludes creates.

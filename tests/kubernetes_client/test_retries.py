@@ -87,6 +87,14 @@ def test_write_retries_unavailable_webhook(client, server, method):
     assert (len(server.requests), reports) == (4, [f"retrying: {WEBHOOK}"])
 
 
+def test_create_waits_until_a_new_quota_is_counted(client, server):
+    unknown, exceeded = (f"forbidden: {state} quota: q" for state in ("status unknown for", "exceeded"))
+    server.answers = [status(403, "Forbidden", unknown), status(403, "Forbidden", exceeded), OK]
+
+    with pytest.raises(ApiError, match="exceeded"):
+        CALLS["POST"](client)
+
+
 def waiting_client(server):
     return contextlib.closing(Client(lambda: Connection(url=server.url, namespace="default"), waits=True))
 
