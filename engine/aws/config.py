@@ -67,6 +67,7 @@ SERVICES: Final = {
     "s3": "s3",
     "s3api": "s3",
     "ecr": "ecr",
+    "eks": "eks",
     "iam": "iam",
     "kms": "kms",
     "sqs": "sqs",

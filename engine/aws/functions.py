@@ -1,4 +1,4 @@
-"""The provider's functions: caller identity, region, partition, policy documents, registry credentials.
+"""The provider's functions, which look up the account, its clusters and its credentials.
 
 Arguments and results are those of pulumi-aws 7 (`sdk/python/pulumi_aws/get_*.py`,
 `iam/get_policy_document.py`, `ecr/get_authorization_token.py`). terraform:
@@ -11,6 +11,7 @@ from typing import Final
 
 from engine.aws.api_parameters import format_time
 from engine.aws.client import Aws
+from engine.aws.iam_identities import find_oidc_provider
 from engine.aws.policy_document import policy_document
 from engine.aws.schema import Json
 from engine.provider import ProviderError
@@ -73,6 +74,20 @@ def _authorization_token(aws: Aws, args: Json) -> Json:
     }
 
 
+def _eks_cluster(aws: Aws, args: Json) -> Json:
+    cluster = aws.call("eks", "describe_cluster", name=args["name"])["cluster"]
+    identities = [{"oidcs": [cluster["identity"]["oidc"]]}]
+    return {"id": args["name"], "name": args["name"], "arn": cluster["arn"], "identities": identities}
+
+
+def _oidc_provider(aws: Aws, args: Json) -> Json:
+    if not args.get("url"):
+        raise ProviderError("the standalone engine finds an OIDC provider only by its url")
+    if not (arn := find_oidc_provider(aws, args)):
+        raise ProviderError(f"IAM has no OIDC provider for {args['url']}")
+    return {"id": arn, "arn": arn}
+
+
 def _policy_document(aws: Aws, args: Json) -> Json:
     return policy_document(args)
 
@@ -82,5 +97,7 @@ FUNCTIONS: Final[dict[str, Callable[[Aws, Json], Json]]] = {
     "aws:index/getRegion:getRegion": _region,
     "aws:index/getPartition:getPartition": _partition,
     "aws:iam/getPolicyDocument:getPolicyDocument": _policy_document,
+    "aws:iam/getOpenIdConnectProvider:getOpenIdConnectProvider": _oidc_provider,
+    "aws:eks/getCluster:getCluster": _eks_cluster,
     "aws:ecr/getAuthorizationToken:getAuthorizationToken": _authorization_token,
 }

@@ -162,7 +162,8 @@ def _create_oidc(aws: Aws, inputs: Json) -> Created:
     )
 
 
-def _find_oidc(aws: Aws, inputs: Json) -> str | None:
+def find_oidc_provider(aws: Aws, inputs: Json) -> str | None:
+    """Return the ARN of the OIDC provider with the `url` of the inputs, if there is one."""
     suffix = f":oidc-provider/{_without_scheme(inputs['url'])}"
     providers = aws.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
     return next((item["Arn"] for item in providers if item["Arn"].endswith(suffix)), None)
@@ -257,7 +258,7 @@ OPEN_ID_CONNECT_PROVIDER = ResourceType(
     ),
     regional=False,
     create=_create_oidc,
-    find=_find_oidc,
+    find=find_oidc_provider,
     read=_read_oidc,
     update=_update_oidc,
     tag=_tag_oidc,
