@@ -1,12 +1,10 @@
 """Tests that an environment of release 0.2.0 upgrades unchanged, and can then isolate its tenants."""
 
-import io
 import json
 import os
 import shutil
 import subprocess
 import sys
-import tarfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -24,6 +22,7 @@ from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
 from tests.node.storage import KEY, Storage
 from tests.registries import Registries
+from tests.releases import extract_release
 from tests.waiting import eventually
 
 RELEASE_COMMIT = "120b5d4d"
@@ -49,12 +48,7 @@ Update = Callable[..., None]
 @pytest.fixture
 def release(tmp_path: Path) -> Path:
     """The source tree of the release."""
-    archive = subprocess.run(["git", "archive", RELEASE_COMMIT], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip("the history of this checkout does not contain release 0.2.0")
-    with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
-        files.extractall(tmp_path / "release", filter="data")
-    return tmp_path / "release"
+    return extract_release(RELEASE_COMMIT, tmp_path / "release")
 
 
 @pytest.fixture

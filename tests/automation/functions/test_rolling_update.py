@@ -7,15 +7,14 @@ evaluates with its own `scenarios`.
 import json
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from automation.functions import serialization
 from tests.automation.tables import cases
+from tests.releases import extract_release
 
 RELEASE_COMMIT = "e7e5563e"
-ROOT = Path(__file__).parents[3]
 REPLICA = """
 from automation.events.configuration import *
 from automation.events.job_limits import JobLimits
@@ -51,11 +50,7 @@ SERVER = "import json, sys\nfor line in sys.stdin: print(apply(*json.loads(line)
 @pytest.fixture(scope="module")
 def play(tmp_path_factory):
     """Returns a function that applies steps by the old and the new release in turn."""
-    archive = subprocess.run(["git", "archive", RELEASE_COMMIT], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"the repository lacks the release {RELEASE_COMMIT}")
-    folder, new = tmp_path_factory.mktemp("release"), {}
-    subprocess.run(["tar", "x"], input=archive.stdout, cwd=folder, check=True)
+    folder, new = extract_release(RELEASE_COMMIT, tmp_path_factory.mktemp("release")), {}
     exec(REPLICA, new)
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen([sys.executable, "-c", REPLICA + SERVER], cwd=folder, **pipes) as old:
