@@ -13,6 +13,9 @@ config:
   environment:
     description: "Kind of environment: local, dev, stg or prd. Required."
     default: ""
+  defaults:
+    description: Release whose defaults the stack uses. Set it to v0.4 in a new stack.
+    default: ""
   namespace:
     description: Namespace of the platform and its functions. If empty, knative-lambda-{environment}.
     default: ""
@@ -22,8 +25,11 @@ config:
   eventingDelivery:
     description: "How events are delivered: triggers (Knative Eventing) or amqp (directly from RabbitMQ)."
     default: triggers
+  awsEksCluster:
+    description: Name of the EKS cluster, from which the program finds the account and the OIDC provider.
+    default: ""
   awsAccountId:
-    description: AWS account of the image repositories. Required if images are stored in ECR.
+    description: AWS account of the image repositories. ECR requires it, or awsEksCluster.
     default: ""
   registryAddress:
     description: Host and port of an OCI registry. If empty, images are stored in ECR.
@@ -35,7 +41,7 @@ config:
     description: Access key ID for that storage. Also set storageSecretAccessKey, with --secret.
     default: ""
   serviceImage:
-    description: Image of the control plane. If empty, the tag {environment}-latest in the environment's registry.
+    description: Image of the control plane. If empty, the result of serviceImageBuild, or else the tag {environment}-latest.
     default: ""
   functionDomain:
     description: Domain of public functions. If empty, functions cannot be public.

@@ -18,14 +18,14 @@ from automation.source.dockerfile_parts import Toolchain
 from benchmarks.releases import export_release
 from benchmarks.runtimes import BARE
 from components.manifests.function import FunctionArgs
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 FLOOR: Final = "floor"
 """Name of the bare Go server."""
 BEFORE: Final = "before-"
 """Prefix of the functions that an earlier release builds."""
-NEW_STACK: Final = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+NEW_STACK: Final = RELEASE_DEFAULTS[CURRENT_DEFAULTS]
 
 _FASTAPI: Final = b"""\
 import boto3

@@ -3,6 +3,8 @@
   naming          names derived from the IDs of environments and functions (pure)
   settings        the platform's stack configuration, typed and validated
   component_args  maps the configuration to each component's arguments (pure)
+  aws_account     completes the configuration from the AWS provider and the EKS cluster
+  aws_names       makes default names in AWS unique, and keeps existing ones
   platform        Platform: all objects of an environment, composed of the following
   namespace       PlatformNamespace: the namespace with its Pod Security level
   storage         Storage: the buckets for code, build contexts and state

@@ -74,7 +74,7 @@ class Bucket(BaseComponent):
         versioning = add_setting(
             s3.BucketVersioning, "versioning", versioning_configuration={"status": "Enabled"}
         )
-        policy = json.dumps(tls_only(args.cloud.bucket_arn(args.bucket)))
+        policy = bucket.bucket.apply(lambda actual: json.dumps(tls_only(args.cloud.bucket_arn(actual))))
         encryption = [encryption_rule(args.kms_key_arn)]
         rules = lifecycle_rules(
             args.expire_days, args.noncurrent_days, args.expire_prefixes, args.busy_prefix

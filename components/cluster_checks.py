@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 import pulumi
 
+from components.cluster_location import locate_cluster
+
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client
 
@@ -32,23 +34,25 @@ def is_inspection() -> bool:
     return bool(pulumi.runtime.get_config(INSPECTION_KEY))
 
 
-def create_check_hook(name: str, check: Check, *, is_guard: bool = True) -> pulumi.ResourceHook:
-    """Return a hook that runs a check against the default provider's cluster, also in previews.
+def create_check_hook(
+    name: str, check: Check, resource: pulumi.Resource | None, *, is_guard: bool = True
+) -> pulumi.ResourceHook:
+    """Return a hook that runs a check against the cluster of a resource's provider, also in previews.
 
     A preview does not need a cluster, so it skips a check that cannot be made. An update fails instead if
     the check is a guard, which protects objects from damage.
     """
-    config = pulumi.Config("kubernetes")
-    location = [config.get(key) or "" for key in ("kubeconfig", "context", "cluster")]
-    is_offline = is_inspection() or bool(config.get("renderYamlToDirectory"))
+    location, is_offline = pulumi.Output.from_input(locate_cluster(resource)), is_inspection()
     is_required = is_guard and not pulumi.runtime.is_dry_run()
 
-    def find_problem(args: pulumi.ResourceHookArgs) -> str:
+    def find_problem(cluster: dict[str, str], args: pulumi.ResourceHookArgs) -> str:
         # Imported lazily: most updates run no check.
         from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
         from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 
-        source = Source(location[0], location[1], location[2], _TIMEOUT_SECONDS)
+        source = Source(
+            cluster["kubeconfig"] or "", cluster["context"] or "", cluster["cluster"] or "", _TIMEOUT_SECONDS
+        )
         try:
             with contextlib.closing(Client(functools.partial(connect, source))) as client:
                 return check(client, args)
@@ -56,8 +60,10 @@ def create_check_hook(name: str, check: Check, *, is_guard: bool = True) -> pulu
             return f"cannot check the cluster: {error}; fix this and try again" if is_required else ""
 
     async def run(args: pulumi.ResourceHookArgs) -> None:
-        loop = asyncio.get_running_loop()
-        if not is_offline and (problem := await loop.run_in_executor(_THREADS, find_problem, args)):
+        cluster = await location.future()  # None in the preview of an update that creates the cluster
+        if is_offline or not cluster or cluster["render_yaml_to_directory"]:
+            return
+        if problem := await asyncio.get_running_loop().run_in_executor(_THREADS, find_problem, cluster, args):
             raise ValueError(problem)
 
     return pulumi.ResourceHook(name, run, pulumi.ResourceHookOptions(on_dry_run=True))

@@ -6,6 +6,7 @@ derived values are listed. No resources are created here.
 
 from dataclasses import dataclass, replace
 from typing import Any
+from urllib.parse import urlsplit
 
 import pulumi
 
@@ -83,6 +84,29 @@ def places(args: PlatformSettings) -> Places:
         builds_service_image=args.service.builds_image,
         isolates_builds=args.tenants.isolation,
     )
+
+
+def deployed_places(args: PlatformSettings, storage: Storage, registry: Registry) -> pulumi.Output[Places]:
+    """Return `places` with the names that the resources have. See `aws_names` for why they can differ."""
+    configured = places(args)
+
+    def rename(names: dict[str, Any]) -> Places:
+        return replace(
+            configured,
+            buckets=configured.buckets and replace(configured.buckets, **names["buckets"]),
+            repositories=configured.repositories
+            and replace(configured.repositories, **names["repositories"]),
+        )
+
+    state_bucket = storage.state_url.apply(lambda url: urlsplit(url).netloc)
+    return pulumi.Output.all(
+        buckets={"source": storage.source_bucket, "context": storage.context_bucket, "state": state_bucket},
+        repositories={
+            "functions": registry.repository,
+            "cache": registry.cache_repository,
+            "service": registry.service_repository,
+        },
+    ).apply(rename)
 
 
 def stores(args: PlatformSettings) -> StoresArgs | None:
@@ -183,6 +207,8 @@ def registry(args: PlatformSettings, namespace: pulumi.Output[str]) -> RegistryA
 
 def access(args: PlatformSettings, namespace: pulumi.Output[str], roles: RoleArns) -> AccessArgs:
     """Return the arguments of Access."""
+    if args.uses_pod_identity:  # An annotation would make the pods use the OIDC provider instead.
+        roles = RoleArns(service="", build="")
     return AccessArgs(
         namespace=namespace,
         engine=args.engine,

@@ -27,7 +27,7 @@ def check_not_installed(client: "Client", operator: Operator, *, owner: str | No
             return (
                 f"operators includes {operator.key}, but this stack did not install the cluster's "
                 f"{operator.key} (Deployment {metadata['namespace']}/{metadata['name']}); to use that "
-                "installation, set operators to a list without it"
+                "installation, set operators to a list without it, or to none"
             )
     return ""
 

@@ -38,11 +38,6 @@ class Operators(BaseComponent):
 
     def __init__(self, name: str, args: PlatformSettings, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Operators", name, opts)
-        if self.get_provider("kubernetes:core/v1:Namespace"):
-            raise pulumi.RunError(
-                "operators is set, but Platform has an explicit Kubernetes provider; select the cluster with "
-                "kubernetes:kubeconfig and kubernetes:context instead, or remove operators"
-            )
         files = ReleaseFiles(
             mirror=args.operators.operators_mirror,
             lock=PROJECT_LOCK,
@@ -62,7 +57,7 @@ class Operators(BaseComponent):
             for key, operator in INSTALLABLE.items()
             if key in args.operators.list_owned(args)
         }
-        self._removal_hooks = register_removal_hooks(name, args)
+        self._removal_hooks = register_removal_hooks(name, args, self)
         self._retained = retained_options(name, self)
         self._parents = {key: self._create_parent(INSTALLABLE[key]) for key in self._objects}
         self._namespaces = self._create_namespaces()
@@ -98,6 +93,7 @@ class Operators(BaseComponent):
         hook = create_check_hook(
             f"{name} is not installed",
             lambda client, _: operator_checks.check_not_installed(client, operator),
+            self,
         )
         opts = pulumi.ResourceOptions(parent=self, hooks=pulumi.ResourceHookBinding(before_create=[hook]))
         parent = pulumi.ComponentResource("knative-lambda:components:Operator", name, None, opts)
@@ -164,15 +160,19 @@ class Operators(BaseComponent):
         unclaimed = create_check_hook(
             f"{name} has no other owner",
             lambda client, _: operator_checks.check_not_installed(client, operator, owner=self._owner),
+            self,
         )
         compatible = create_check_hook(
             f"{name} CRD is compatible",
             lambda client, args: operator_checks.check_definition(client, operator, definitions[args.name]),
+            self,
         )
         return pulumi.ResourceHookBinding(before_create=[unclaimed, compatible], before_update=[compatible])
 
 
-def register_removal_hooks(name: str, settings: PlatformSettings) -> dict[str, pulumi.ResourceHook]:
+def register_removal_hooks(
+    name: str, settings: PlatformSettings, parent: pulumi.Resource | None = None
+) -> dict[str, pulumi.ResourceHook]:
     """Register the delete hook of every operator, by key.
 
     A program must do so even if it owns none, because the update may remove the last one.
@@ -206,6 +206,7 @@ def register_removal_hooks(name: str, settings: PlatformSettings) -> dict[str, p
         return create_check_hook(
             f"{name}-{operator.key} is unused",
             lambda client, _: operator_checks.check_unused(client, operator, is_removed_too),
+            parent,
         )
 
     return {key: register(operator) for key, operator in INSTALLABLE.items()}

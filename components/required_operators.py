@@ -24,6 +24,7 @@ def require_operators(settings: PlatformSettings) -> pulumi.ResourceTransformati
         return create_check_hook(
             f"{api_version} {kind} is served",
             lambda client, _: check_served(client, operator, api_version, kind, owned),
+            resource=None,
             is_guard=False,
         )
 

@@ -1,10 +1,8 @@
 """Options for Kubernetes objects that outlive their stack, such as CRDs and volumes."""
 
-from typing import Any, Final
-
 import pulumi
 
-_CLUSTER_KEYS: Final = ("kubeconfig", "context", "cluster")
+from components.cluster_location import locate_cluster
 
 
 def retained_options(name: str, parent: pulumi.Resource) -> pulumi.ResourceOptions:
@@ -14,21 +12,13 @@ def retained_options(name: str, parent: pulumi.Resource) -> pulumi.ResourceOptio
     """
     from pulumi_kubernetes import Provider
 
-    config = pulumi.Config("kubernetes")
-    # An explicit provider does not read the stack's configuration. A kubeconfig can contain credentials.
-    cluster: dict[str, Any] = {
-        key: config.get_secret(key)
-        if pulumi.runtime.is_config_secret(config.full_key(key))
-        else config.get(key)
-        for key in _CLUSTER_KEYS
-    }
+    cluster = locate_cluster(parent)
     if cluster["kubeconfig"] is None:
         # The SDK would pass $KUBECONFIG, which Pulumi's plugin reads as one path even if it is a list.
         cluster["kubeconfig"] = ""
     provider = Provider(
         f"{name}-retained",
         **cluster,
-        render_yaml_to_directory=config.get("renderYamlToDirectory"),
         upsert_existing_objects=True,
         opts=pulumi.ResourceOptions(parent=parent),
     )

@@ -1,16 +1,17 @@
 """Roles: IAM roles of the cluster's service accounts. No other module creates IAM resources."""
 
-import json
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 import pulumi
-from pulumi_aws import iam
+from pulumi_aws import eks, iam
 
 from components import naming
 from components.kubernetes_objects import BaseComponent
 from components.manifests import iam as manifests
 from components.manifests import rbac
+from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest
 
 GITOPS_ACCOUNT: Final = "image-reflector-controller"
@@ -28,20 +29,35 @@ class RolesArgs:
     gitops_namespace: str
     places: manifests.Places
     """Buckets and repositories in the policies."""
-    service_role_arn: str = ""
+    service_role_arn: pulumi.Input[str] = ""
     """Existing role of the control plane. If empty, one is created."""
-    build_role_arn: str = ""
+    build_role_arn: pulumi.Input[str] = ""
     """Existing role of build pods. If empty, one is created."""
-    oidc_provider_arn: str = ""
+    oidc_provider_arn: pulumi.Input[str] = ""
     """The cluster's OIDC provider in IAM. If empty, one is created from `oidc_issuer_url`."""
-    oidc_issuer_url: str = ""
+    oidc_issuer_url: pulumi.Input[str] = ""
     """The cluster's issuer of service account tokens, an https URL."""
+    pod_identity: bool = False
+    """Whether pods assume the roles through EKS Pod Identity, which needs no OIDC provider."""
+    eks_cluster: str = ""
+    """Cluster in which Pod Identity associations are created. Optional."""
+    deployed_places: pulumi.Output[manifests.Places] | None = None
+    """`places` with the names of the existing resources, if these can differ."""
+
+
+class _Account(NamedTuple):
+    """A service account, with the words for it in the names of its Pulumi resources and of its role."""
+
+    part: str
+    actor: str
+    namespace: str
+    name: str
 
 
 class Roles(BaseComponent):
     """A role for each service account that needs AWS.
 
-    Only that account can assume it. Functions have none.
+    Only that account can assume it.
     """
 
     service_role_arn: pulumi.Output[str]
@@ -51,53 +67,85 @@ class Roles(BaseComponent):
 
     def __init__(self, name: str, args: RolesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Roles", name, opts)
-        provider = pulumi.Output.from_input(args.oidc_provider_arn)
-        if not args.oidc_provider_arn:
-            provider = iam.OpenIdConnectProvider(
+        self._args, self._provider_arn = args, pulumi.Output.from_input(args.oidc_provider_arn)
+        if not (args.oidc_provider_arn or args.pod_identity):
+            self._provider_arn = iam.OpenIdConnectProvider(
                 f"{name}-oidc",
                 url=args.oidc_issuer_url,
                 client_id_lists=[manifests.AUDIENCE],
                 opts=self._child(),
             ).arn
-
-        def create_role(
-            part: str, actor: str, namespace: str, account: str, policy: Manifest
-        ) -> pulumi.Input[str]:
-            """Create an account's role and return its ARN. Without any permissions no role is created."""
-            if not policy["Statement"]:
-                return ""
-            trust = provider.apply(lambda arn: json.dumps(manifests.trust(arn, namespace, account)))
-            resource = iam.Role(
-                f"{name}-{part}-role",
-                name=naming.role_name(actor, args.environment),
-                description=f"{account} in {namespace}",
-                assume_role_policy=trust,
-                opts=self._child(),
-            )
-            role_policy = iam.RolePolicy(
-                f"{name}-{part}-policy",
-                name="rights",
-                role=resource.name,
-                policy=json.dumps(policy),
-                opts=self._child(),
-            )
-            return pulumi.Output.all(resource.arn, role_policy.id).apply(lambda values: str(values[0]))
-
-        platform_namespace, flux, places = args.namespace, args.gitops_namespace, args.places
+        service = _Account("service", "builder", args.namespace, rbac.SERVICE_ACCOUNT)
+        build = _Account("build", "kaniko", args.namespace, rbac.BUILD_ACCOUNT)
+        gitops = _Account("gitops", "gitops", args.gitops_namespace, GITOPS_ACCOUNT)
+        service_arn = args.service_role_arn or self._create_role(service, manifests.service_policy)
+        build_arn = args.build_role_arn or self._create_role(build, manifests.build_policy)
+        if args.pod_identity and args.eks_cluster:
+            # Flux's account is left out: all environments share it, and it can have only one association.
+            self._associate(service, service_arn)
+            self._associate(build, build_arn)
         self._finish(
-            service_role_arn=args.service_role_arn
-            or create_role(
-                "service",
-                "builder",
-                platform_namespace,
-                rbac.SERVICE_ACCOUNT,
-                manifests.service_policy(places),
-            ),
-            build_role_arn=args.build_role_arn
-            or create_role(
-                "build", "kaniko", platform_namespace, rbac.BUILD_ACCOUNT, manifests.build_policy(places)
-            ),
-            gitops_role_arn=create_role(
-                "gitops", "gitops", flux, GITOPS_ACCOUNT, manifests.gitops_policy(places)
-            ),
+            service_role_arn=service_arn,
+            build_role_arn=build_arn,
+            gitops_role_arn=self._create_role(gitops, manifests.gitops_policy),
         )
+
+    def _create_role(
+        self, account: _Account, build_policy: Callable[[manifests.Places], Manifest]
+    ) -> pulumi.Input[str]:
+        """Create an account's role and return its ARN. Without any permissions no role is created."""
+        args = self._args
+        if not build_policy(args.places)["Statement"]:
+            return ""
+        trust = (
+            _trust_pod_identity(account, args.eks_cluster)
+            if args.pod_identity
+            else derive(manifests.trust, self._provider_arn, account.namespace, account.name)
+        )
+        role = iam.Role(
+            f"{self._prefix}{account.part}-role",
+            name=naming.role_name(account.actor, args.environment),
+            description=f"{account.name} in {account.namespace}",
+            assume_role_policy=pulumi.Output.json_dumps(trust),
+            opts=self._child(),
+        )
+        policy = iam.RolePolicy(
+            f"{self._prefix}{account.part}-policy",
+            name="rights",
+            role=role.name,
+            # The policy can contain an output, which is a KMS key.
+            policy=pulumi.Output.from_input(args.deployed_places or args.places).apply(
+                lambda places: pulumi.Output.json_dumps(build_policy(places))
+            ),
+            opts=self._child(),
+        )
+        return pulumi.Output.all(role.arn, policy.id).apply(lambda values: str(values[0]))
+
+    def _associate(self, account: _Account, role_arn: pulumi.Input[str]) -> None:
+        eks.PodIdentityAssociation(
+            f"{self._prefix}{account.part}-association",
+            cluster_name=self._args.eks_cluster,
+            region=self._args.places.cloud.region,
+            namespace=account.namespace,
+            service_account=account.name,
+            role_arn=role_arn,
+            opts=self._child(),
+        )
+
+
+def _trust_pod_identity(account: _Account, cluster: str) -> Manifest:
+    """Return the trust policy for one service account. EKS identifies the pod by session tags."""
+    tags = {
+        "eks-cluster-name": cluster,
+        "kubernetes-namespace": account.namespace,
+        "kubernetes-service-account": account.name,
+    }
+    statement = {
+        "Effect": "Allow",
+        "Principal": {"Service": "pods.eks.amazonaws.com"},
+        "Action": ["sts:AssumeRole", "sts:TagSession"],
+        "Condition": {
+            "StringEquals": {f"aws:RequestTag/{tag}": value for tag, value in tags.items() if value}
+        },
+    }
+    return {"Version": "2012-10-17", "Statement": [statement]}

@@ -7,6 +7,7 @@ import pulumi
 from components import service_sources
 from components.kubernetes_objects import BaseComponent, annotation, kubernetes_object, metadata_of
 from components.manifests import service_image as manifests
+from components.manifests.inputs import derive
 from components.manifests.service_image import DIGEST_ANNOTATION, ServiceImageArgs
 from components.version import VERSION
 
@@ -23,10 +24,8 @@ class ServiceImage(BaseComponent):
         super().__init__("ServiceImage", name, opts)
         sources = service_sources.read_sources()
         source_hash = service_sources.hash_sources(sources, args.target, args.base_image, args.architecture)
-        job_name, tagged = (
-            manifests.name_build(source_hash),
-            f"{args.repository}:{VERSION}-{source_hash[:16]}",
-        )
+        job_name = manifests.name_build(source_hash)
+        tagged = pulumi.Output.concat(args.repository, f":{VERSION}-{source_hash[:16]}")
         config_maps = manifests.config_maps(args, job_name, service_sources.pack_sources(sources))
         # The hash is part of these resources' names, so a preview does not compare or print their content.
         # Another version of bzip2 can compress the same sources differently.
@@ -41,7 +40,7 @@ class ServiceImage(BaseComponent):
             parent=self, depends_on=[*parts, *(self._awaited or ())], delete_before_replace=True
         )
         job = kubernetes_object(f"{name}-job", manifests.job(args, job_name, tagged, part_names), options)
-        self._finish(image=metadata_of(job).apply(lambda metadata: _add_digest(tagged, metadata)))
+        self._finish(image=derive(_add_digest, tagged, metadata_of(job)))
 
 
 def _add_digest(image: str, metadata: Any) -> str:

@@ -112,7 +112,8 @@ class Storage(BaseComponent):
                 f"{name}-{part}", bucket_args, pulumi.ResourceOptions(parent=self, protect=protect)
             ).bucket
 
-        source = bucket("source", args.source_bucket, args.protect)
+        protect = args.protect or None  # False would override the protection of a parent.
+        source = bucket("source", args.source_bucket, protect)
         contexts = bucket(
             "context",
             args.context_bucket,
@@ -124,7 +125,7 @@ class Storage(BaseComponent):
             noncurrent_days=1,
             force_destroy=args.delete_all or args.delete_contexts,
         )
-        state = bucket("state", args.state_bucket, args.protect, busy_prefix=naming.DURABLE_RUNS)
+        state = bucket("state", args.state_bucket, protect, busy_prefix=naming.DURABLE_RUNS)
         state_url = state.apply(lambda bucket_name: _state_url(bucket_name, args))
         self._finish(source_bucket=source, context_bucket=contexts, state_url=state_url)
 

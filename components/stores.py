@@ -3,11 +3,11 @@
 import base64
 import hashlib
 import json
-import secrets
 from typing import Final
 
 import pulumi
 
+from components.generated_secrets import generate_secret
 from components.kubernetes_objects import BaseComponent, kubernetes_object, version
 from components.manifests import stores as manifests
 from components.manifests.metadata import secret
@@ -69,13 +69,7 @@ class Stores(BaseComponent):
         ]
 
     def _generate_password(self, store: str) -> pulumi.Output[str]:
-        """Return a password that the state keeps. To rotate it, replace the resource."""
-        stash = pulumi.Stash(
-            f"{self._prefix}{store}-password",
-            input=pulumi.Output.secret(secrets.token_hex(24)),
-            opts=pulumi.ResourceOptions(parent=self, ignore_changes=["input"]),
-        )
-        return pulumi.Output.secret(stash.output)
+        return generate_secret(f"{self._prefix}{store}-password", self)
 
 
 def merge_docker_configs(configured: str, generated: str) -> str:

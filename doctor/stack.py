@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
+from components.aws_names import read_recorded_names
 from components.cluster_checks import INSPECTION_KEY
 from doctor.cluster import Manifest
 from engine import Engine, EngineError, FileBackend, StackNotFound
@@ -68,6 +69,18 @@ class Stack:
             if urn not in recorded and not _ADOPTING_COMPONENTS.search(urn)
         ]
 
+    def _read_aws_names(self) -> dict[str, str]:
+        """Return keys for the existing AWS resources, whose names a preview without state cannot know."""
+        prefix, config = f"{self.session.project.name}:", self._configuration.plain
+        if not config.get(f"{prefix}defaults"):
+            return {}
+        try:
+            resources = self.session.stacks.export(self.session.stack)["deployment"].get("resources") or ()
+        except (CliError, EngineError):
+            return {}
+        names = read_recorded_names(resources)
+        return {prefix + key: name for key, name in names.items() if not config.get(prefix + key)}
+
     @cached_property
     def _manifests_by_urn(self) -> dict[str, Manifest]:
         project = self.session.project
@@ -78,7 +91,7 @@ class Stack:
             planned = Engine(FileBackend(state), providers.factories()).preview(
                 self.session.stack,
                 program,
-                config={**config.plain, INSPECTION_KEY: "true"},
+                config={**config.plain, **self._read_aws_names(), INSPECTION_KEY: "true"},
                 secret_config=config.secret,
             )
         # A patch changes a few fields of somebody else's object.

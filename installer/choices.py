@@ -11,6 +11,7 @@ from components.manifests.metadata import platform_labels
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
 from components.settings.cluster import KnativeSettings, NeighbourSettings, TlsSettings
 from components.settings.installation import ENV_UP
+from components.settings.operators import NONE
 from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.stores import CLUSTER, REGISTRY_KEYS, STORAGE_KEYS, StoresSettings
 from doctor import load_balancer, volumes
@@ -44,13 +45,6 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         *_choose_locations(configured, cluster),
         *stores,
         *_choose_storage_class(cluster, has_stores=bool(stores or configured.get("stores") == CLUSTER)),
-        *(
-            []
-            if configured.get("serviceImage")
-            else [Choice("serviceImageBuild", "true", "serviceImage is not set")]
-        ),
-        Choice("waitForReady", "true", "the update ends when the environment is ready"),
-        Choice("serviceConsole", "true", "enables the web console"),
         *(Choice(*default) for default in NEW_STACK_DEFAULTS),
     ]
     # The file of a new project already has some of the values.
@@ -67,8 +61,11 @@ def _choose_namespaces(stack: str, environment: str) -> Iterator[Choice]:
 
 def _choose_operators(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
     survey = survey_cluster(cluster, over_amqp=configured.get("eventingDelivery", "").lower() == "amqp")
+    is_eks = configured.get("awsEksCluster")  # Its defaults assume an empty cluster.
     if survey.missing_operators:
         yield Choice("operators", ",".join(survey.missing_operators), "the cluster does not have them")
+    elif is_eks:
+        yield Choice("operators", NONE, "the cluster has them already")
     if environment == "dev" and (survey.missing_operators or not survey.has_knative):
         yield Choice("operatorsRequestsMillicores", "50", "lets the installation fit a node with four CPUs")
     if survey.has_knative:
@@ -77,6 +74,8 @@ def _choose_operators(environment: str, configured: Mapping[str, str], cluster: 
         yield Choice(load_balancer.KEY, json.dumps(annotations), "EKS needs them if you set knativeIssuer")
     if not survey.has_prometheus:
         yield Choice("observabilityEnabled", "false", "the cluster has no prometheus-operator")
+    elif is_eks:
+        yield Choice("observabilityEnabled", "true", "the cluster has prometheus-operator")
 
 
 def _choose_locations(configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
@@ -106,7 +105,8 @@ def _choose_storage_class(cluster: Cluster, *, has_stores: bool) -> Iterator[Cho
 
 def _choose_stores(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
     has_registry, has_storage = (any(map(configured.get, keys)) for keys in (REGISTRY_KEYS, STORAGE_KEYS))
-    if environment == "prd" or configured.get("awsAccountId") or (has_registry and has_storage):
+    is_in_aws = configured.get("awsAccountId") or configured.get("awsEksCluster")
+    if environment == "prd" or is_in_aws or (has_registry and has_storage):
         return
     missing = " or ".join(
         [*([] if has_registry else ["registry"]), *([] if has_storage else ["object storage"])]

@@ -16,29 +16,10 @@ DEFAULT_FOLDER: Final = "platform"
 STATE_FOLDER: Final = ".state"
 PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
-NEW_STACK_QUOTAS: Final = {
-    "functions": 15,
-    "instances": 150,
-    "cpuMillicores": 16_000,
-    "memoryMib": 24_576,
-    "storageMib": 4096,
-    "stages": 10,
-    "secrets": 30,
-    "eventsPerSecond": 200,
-}
-"""Room for 15 functions and one Job with the default settings. Storage is 40% of the in-cluster volume."""
+NEW_RABBITMQ_IMAGE: Final = "docker.io/library/rabbitmq:4.3.6-management"
 NEW_STACK_DEFAULTS: Final = (
-    ("eventingSharedTriggers", "true", "saves 20 dispatcher pods"),
-    ("functionKeepWarmSeconds", "300", "web functions have fewer cold starts"),
-    ("functionLimitsMillicores", "1000", "instances start without CPU throttling"),
-    ("functionLoopDetection", "true", "stops functions that trigger each other in a loop"),
-    ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
-    ("knativeProbeMilliseconds", "50", "requests reach a new instance sooner"),
-    ("parserStartReply", "false", "saves deliveries for each invocation"),
-    ("registryUnusedImageMinutes", "1440", "the in-cluster registry deletes unused images after a day"),
-    ("serviceDeployManagesTokens", "false", "creating tokens needs the tokens permission"),
-    ("tenantIsolation", "true", "tenants do not have to trust each other"),
-    ("tenantQuotas", json.dumps({"*": NEW_STACK_QUOTAS}), "limits what each tenant can use"),
+    ("defaults", "v0.4", "selects the settings of this release, such as tenant isolation"),
+    ("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the newest tested release"),
 )
 """The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.
 
@@ -57,9 +38,7 @@ def write_project(folder: Path) -> None:
     """Write a project that both `pulumi` and `kn-lambda env` can deploy."""
     ignore = shutil.ignore_patterns("Pulumi.local.yaml")
     shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=ignore, dirs_exist_ok=True)
-    defaults = "".join(
-        f"  knative-lambda:{key}: {_quote(value)} # {why}\n" for key, value, why in NEW_STACK_DEFAULTS
-    )
+    defaults = "".join(f"  knative-lambda:{key}: {value} # {why}\n" for key, value, why in NEW_STACK_DEFAULTS)
     for stack in ("dev", "stg", "prd"):
         path = folder / "stacks" / f"Pulumi.{stack}.yaml"
         path.write_text(path.read_text() + defaults)
@@ -67,10 +46,6 @@ def write_project(folder: Path) -> None:
         shutil.copy(platform_code.ROOT / name, folder)
     (folder / "requirements.txt").write_text(_render_requirements())
     (folder / ".gitignore").write_text(".venv/\n__pycache__/\n")
-
-
-def _quote(value: str) -> str:
-    return f"'{value}'" if '"' in value else f'"{value}"'
 
 
 def has_passphrase(env: Mapping[str, str]) -> bool:

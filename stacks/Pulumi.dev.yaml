@@ -1,7 +1,6 @@
 # The configuration of the stack dev. See docs/reference/stack-keys.md.
 config:
   knative-lambda:environment: dev
-  # To keep images and buckets in AWS, set the next two keys. For other providers, see registryAddress and storageEndpoint.
-  # knative-lambda:awsAccountId: "123456789012"
-  # aws:allowedAccountIds: '["123456789012"]'
+  # On EKS, set the next key and the region. For other providers, see registryAddress and storageEndpoint.
+  # knative-lambda:awsEksCluster: my-cluster
   aws:region: us-west-2

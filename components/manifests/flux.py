@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.trigger import trigger
 from components.naming import MAX_LABEL, digest, sanitize
@@ -140,7 +141,7 @@ class GitopsArgs:
     """Resources to reconcile when a function becomes ready or is deleted."""
     security_resources: tuple[FluxResource, ...]
     """Resources to reconcile on a critical security alert."""
-    image: str
+    image: "pulumi.Input[str]"
     """Repository of functions' images, without a tag."""
     image_secret: str = ""
     """Image pull Secret in Flux's namespace. Optional."""
@@ -255,7 +256,7 @@ def images(args: GitopsArgs) -> dict[str, Manifest]:
     repository = {
         "image": args.image,
         "interval": _SCAN_INTERVAL,
-        "provider": "aws" if _ECR.match(args.image) else "generic",
+        "provider": derive(lambda image: "aws" if _ECR.match(image) else "generic", args.image),
         **({"secretRef": {"name": args.image_secret}} if args.image_secret else {}),
     }
     policy = {

@@ -7,6 +7,7 @@ to the same registry, so a tag could be overwritten.
 """
 
 import base64
+import functools
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
@@ -24,6 +25,7 @@ from components.manifests.containers import (
     secret_volume,
     variables,
 )
+from components.manifests.inputs import derive
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.network_policies import IMAGE_BUILD
 from components.manifests.placement import ANYWHERE
@@ -54,7 +56,7 @@ class ServiceImageArgs:
     """The image's destination, and the build's images, credentials and limits."""
 
     namespace: "pulumi.Input[str]"
-    repository: str
+    repository: "pulumi.Input[str]"
     """Registry and repository of the image."""
     target: str
     """Target of the Dockerfile, one of ENGINES."""
@@ -97,7 +99,7 @@ def config_maps(args: ServiceImageArgs, name: str, archive: bytes) -> list[Manif
     ]
 
 
-def job(args: ServiceImageArgs, name: str, image: str, parts: Sequence[str]) -> Manifest:
+def job(args: ServiceImageArgs, name: str, image: "pulumi.Input[str]", parts: Sequence[str]) -> Manifest:
     """Return the Job. `parts` are the names of the ConfigMaps.
 
     It uses the control plane's account, because the builds' account must not be able to push this image.
@@ -112,7 +114,7 @@ def job(args: ServiceImageArgs, name: str, image: str, parts: Sequence[str]) -> 
         "serviceAccountName": SERVICE_ACCOUNT,
         **NO_API_ACCESS,
         "securityContext": {"fsGroup": build_monitor.USER, "seccompProfile": {"type": "RuntimeDefault"}},
-        "initContainers": [_unpacker(args), _executor(args, image)],
+        "initContainers": [_unpacker(args), derive(functools.partial(_executor, args), image)],
         "containers": [_recorder(args, name)],
         "volumes": [
             {"name": "parts", "projected": {"sources": sources}},
@@ -171,7 +173,7 @@ def _recorder(args: ServiceImageArgs, job_name: str) -> Manifest:
 
 def _executor(args: ServiceImageArgs, image: str) -> Manifest:
     insecure_hosts = kaniko.list_insecure_hosts(
-        args.repository, args.push_registry, args.insecure_registry, args.insecure_hosts
+        image, args.push_registry, args.insecure_registry, args.insecure_hosts
     )
     options = [
         f"--context=dir://{_CONTEXT}",

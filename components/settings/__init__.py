@@ -2,6 +2,8 @@
 
   stack_configuration  PlatformSettings: all groups in one object, read from a program's configuration
   environment_defaults  quotas and sizes of dev, stg and prd (pure)
+  release_defaults  the defaults that the key `defaults` selects (pure)
+  inputs      accepts typed values and outputs from a program
   fields      declares the options of a group: keys, variables, allowed values and defaults (pure)
   shared_settings  the values that a group can read from other groups (pure)
   values      parses the text of one value (pure)
@@ -16,8 +18,9 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from components.naming import ENVIRONMENTS
     from components.settings.delivery import EVENT_TYPES, RESPONSES
+    from components.settings.inputs import SettingsError
     from components.settings.registry import REGISTRIES
-    from components.settings.stack_configuration import KEYS, PlatformSettings, SettingsError
+    from components.settings.stack_configuration import KEYS, PlatformSettings
 
 __all__ = [
     "ENVIRONMENTS",

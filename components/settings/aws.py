@@ -1,12 +1,17 @@
 """The AWS account, existing IAM roles, and the OIDC provider that identifies the cluster's pods."""
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from components.manifests.aws_regions import Cloud
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.registry import ECR
+from components.settings.release_defaults import CURRENT_DEFAULTS
+from components.settings.shared_settings import SharedSettings
+
+EKS_DEFAULTS: Final = {"operators": "all", "observabilityEnabled": "false"}
+"""The defaults with `awsEksCluster`. A new cluster has neither the operators nor Prometheus."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -16,12 +21,12 @@ class AccessSettings(Group):
     build_role_arn: str = setting(values.role_arn, "")
     """Existing IAM role for build pods.
 
-    Default: created by the stack if it has an OIDC provider.
+    Default: created by the stack if it has an OIDC provider or uses Pod Identity.
     """
     service_role_arn: str = setting(values.role_arn, "")
     """Existing IAM role for the control plane.
 
-    Default: created by the stack if it has an OIDC provider.
+    Default: created by the stack if it has an OIDC provider or uses Pod Identity.
     """
 
 
@@ -31,6 +36,24 @@ class AwsSettings(Group):
 
     PREFIX: ClassVar[str] = "aws"
 
+    eks_cluster: str = setting(
+        values.matching(r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}", "the name of an EKS cluster, not its ARN"), ""
+    )
+    """EKS cluster in which the environment runs. Requires `defaults`.
+
+    The stack looks up its account and its OIDC provider, and derives `awsNameSuffix`. The key also changes
+    two defaults to suit a new cluster: `operators` to `all`, and `observabilityEnabled` to `false`.
+
+    Type: cluster name.
+    """
+    name_suffix: str = setting(values.matching(r"[a-z0-9]{1,20}", "1 to 20 lowercase letters and digits"), "")
+    """Appended to the default names of new buckets, repositories and IAM roles. Requires `defaults`.
+
+    Existing ones keep their names. Two stacks with the same `environment` need different suffixes.
+
+    Type: 1 to 20 lowercase letters and digits.
+    Default: with `awsEksCluster`, a hash of the account, region, cluster and namespace; otherwise none.
+    """
     region: str = setting(values.region, "us-west-2")
     """AWS region of the buckets and repositories.
 
@@ -41,18 +64,26 @@ class AwsSettings(Group):
 
     Also set `aws:allowedAccountIds` to it, so that no other account can be modified.
 
-    Default: required with ECR.
+    Default: the account of `awsEksCluster`; otherwise required with ECR.
     """
     oidc_provider_arn: str = setting(values.oidc_provider_arn, "")
     """The cluster's existing OIDC provider in IAM.
 
-    The stack uses it to create IAM roles for pods. No roles are created unless this key or `awsOidcIssuerUrl`
-    is set.
+    The stack uses it to create IAM roles for pods.
+
+    Default: the provider of `awsEksCluster`.
     """
     oidc_issuer_url: str = setting(values.https_url, "")
     """The cluster's issuer of service account tokens.
 
     Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider.
+    """
+    pod_identity: bool | None = setting(values.flag, None)
+    """Whether the stack creates its IAM roles for EKS Pod Identity, instead of for an OIDC provider.
+
+    With `awsEksCluster`, it also associates them with the service accounts.
+
+    Default: `true` with `defaults`, if no key names a cluster, an OIDC provider or a role; otherwise `false`.
     """
 
     @property
@@ -66,7 +97,10 @@ class AwsSettings(Group):
         return bool(self.oidc_provider_arn or self.oidc_issuer_url)
 
     def problems(self, environment: str) -> list[str]:
-        """Reject an OIDC provider's ARN together with the URL to create one from."""
+        """Reject two ways of identifying pods."""
+        if self.pod_identity and self.knows_pods:
+            key = "awsOidcProviderArn" if self.oidc_provider_arn else "awsOidcIssuerUrl"
+            return [f"awsPodIdentity is true, but {key} is set; remove one of the two keys"]
         if not (self.oidc_provider_arn and self.oidc_issuer_url):
             return []
         return [
@@ -74,11 +108,19 @@ class AwsSettings(Group):
             "provider exists in IAM, or awsOidcIssuerUrl to create it"
         ]
 
+    def conflicts(self, settings: SharedSettings) -> list[str]:
+        """Reject the keys that change default names, unless existing resources would keep theirs."""
+        return [
+            f"{key} is {value!r}, but defaults is not set; set it to {CURRENT_DEFAULTS}, or remove {key}"
+            for key, value in (("awsEksCluster", self.eks_cluster), ("awsNameSuffix", self.name_suffix))
+            if value and not settings.defaults
+        ]
+
     def without_account(self, registry_provider: str) -> list[str]:
         """Report a missing account when images are in ECR, whose address contains it."""
-        if self.account_id or registry_provider != ECR:
+        if self.account_id or self.eks_cluster or registry_provider != ECR:
             return []
         return [
             "awsAccountId is required for ECR; set it to your 12-digit AWS account ID in quotes, or set "
-            "registryAddress to use another registry"
+            "awsEksCluster to look it up, or registryAddress to use another registry"
         ]

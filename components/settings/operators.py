@@ -19,19 +19,20 @@ from components.settings.fields import Group, setting
 from components.settings.shared_settings import SharedSettings
 
 ALL: Final = "all"
+NONE: Final = "none"
 
 
 @dataclass(frozen=True, kw_only=True)
 class OperatorSettings(Group):
     """Operators that the stack installs, upgrades and removes."""
 
-    operators: tuple[str, ...] = setting(values.choices(ALL, *INSTALLABLE), ())
+    operators: tuple[str, ...] = setting(values.choices(ALL, NONE, *INSTALLABLE), ())
     """Operators that this stack owns. `all` stands for those that the configuration needs.
 
     List only operators that the cluster does not have yet. `eventing-rabbitmq` is ignored if the stack
     manages Knative and `eventingDelivery` is `amqp`.
 
-    Default: none; the stack uses the cluster's operators.
+    Default: `all` with `awsEksCluster`; otherwise `none`, and the stack uses the cluster's operators.
     """
     operators_mirror: str = setting(values.text, "")
     """Folder or URL with the operators' release files.
@@ -92,7 +93,9 @@ class OperatorSettings(Group):
         return KNATIVE_OPERATOR in self.list_owned(settings) or bool(settings.installation.image_mirror)
 
     def problems(self, environment: str) -> list[str]:
-        """Reject a mirror with a scheme other than HTTP(S)."""
+        """Reject a mirror with a scheme other than HTTP(S), and a list that contradicts itself."""
+        if NONE in self.operators and len(self.operators) > 1:
+            return [f"operators is {','.join(self.operators)!r}: remove either {NONE} or the other entries"]
         mirror = self.operators_mirror
         if "://" in mirror and not mirror.startswith(("http://", "https://")):
             return [f"operatorsMirror is {mirror!r}: expected a folder, or an absolute http or https URL"]

@@ -22,6 +22,15 @@ class RabbitmqSettings(Group):
 
     The cluster has one node in `dev`, and three in `stg` and `prd`.
     """
+    image: str = setting(values.image, "")
+    """Image of RabbitMQ, with the management plugin. `imageMirror` applies to it.
+
+    `env new` and `env up` set it for a new stack. RabbitMQ cannot be downgraded or skip a minor version, so
+    an upgrade of the platform never changes it. See
+    [Upgrade RabbitMQ](../operations/operators.md#upgrade-rabbitmq).
+
+    Default: the image that the operator chose when it created the cluster.
+    """
     storage_class: str = setting(values.label, "")
     """StorageClass of RabbitMQ's volumes.
 

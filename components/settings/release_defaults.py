@@ -7,7 +7,7 @@ can adopt it without losing data.
 
 import json
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 TENANT_QUOTAS: Final = {
     "functions": 15,
@@ -44,9 +44,9 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
 CURRENT_DEFAULTS: Final = [*RELEASE_DEFAULTS][-1]
 
 
-def select_defaults(texts: Mapping[str, str]) -> dict[str, str]:
+def select_defaults(texts: Mapping[str, Any]) -> dict[str, str]:
     """Return the row that a stack's configuration selects. It is empty without the key `defaults`."""
     row = dict(RELEASE_DEFAULTS.get(texts.get("defaults", "").lower(), {}))
-    if texts.get("serviceImageBuild", "").lower() == "false" and not texts.get("serviceImage"):
+    if texts.get("serviceImageBuild") == "false" and not texts.get("serviceImage"):
         row.pop("waitForReady", None)  # The image is pushed after the update that creates its repository.
     return row

@@ -30,7 +30,7 @@ class ServiceSettings(Group):
 
     PREFIX: ClassVar[str] = "service"
 
-    image: str = setting(values.image, "")
+    image: "pulumi.Input[str]" = setting(values.image, "")
     """Image of the control plane and the build monitor, built from `Dockerfile`.
 
     Pin it by digest.
@@ -83,13 +83,11 @@ class ServiceSettings(Group):
 
     `tenant=` restricts a token to one tenant. Creates the Secret `knative-lambda-api-tokens`.
 
-    Default: none; no client can use the API.
+    Default: with `defaults`, the administrator's token in the stack output `api_token`; otherwise none, and
+    no client can use the API.
     """
     deploy_manages_tokens: bool = setting(values.flag, True, variable="DEPLOY_MANAGES_TOKENS")
-    """Whether the `deploy` permission includes `tokens`, the permission to create, list and revoke tokens.
-
-    `kn-lambda env up` and `env new` set it to `false` for a new stack.
-    """
+    """Whether the `deploy` permission includes `tokens`, the permission to create, list and revoke tokens."""
     console: bool = setting(values.flag, False, variable="CONSOLE")
     """Whether the web console is enabled."""
     host: str = setting(values.public_domain, "")
@@ -197,7 +195,10 @@ class ServiceSettings(Group):
             return []
         domain = settings.functions.domain
         checks = (
-            (self.api_tokens is None, "serviceApiTokens is not set; set it, or remove serviceHost"),
+            (
+                self.api_tokens is None and not settings.defaults,
+                "serviceApiTokens is not set; set it, or remove serviceHost",
+            ),
             (
                 settings.knative.managed and not settings.knative.issuer,
                 "knativeIssuer is not set; set it to a cert-manager ClusterIssuer for that host, or remove "

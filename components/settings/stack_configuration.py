@@ -6,7 +6,7 @@ Keys have the project's name as a prefix: `knative-lambda:rabbitmqCluster`.
 import dataclasses
 import difflib
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -23,7 +23,7 @@ from components.manifests.mesh import MESHES, Mesh
 from components.naming import ENVIRONMENTS
 from components.settings import values
 from components.settings.approval_rules import GateSettings
-from components.settings.aws import AccessSettings, AwsSettings
+from components.settings.aws import EKS_DEFAULTS, AccessSettings, AwsSettings
 from components.settings.builds import EXECUTOR_IMAGE, BuildSettings
 from components.settings.cluster import KnativeSettings, NeighbourSettings, SecretsSettings, TlsSettings
 from components.settings.delivery import DeliverySettings
@@ -32,12 +32,13 @@ from components.settings.fields import SECRET, BadLine, Group, camel, setting
 from components.settings.functions import FunctionSettings
 from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
+from components.settings.inputs import OUTPUT_KEYS, SettingsError, encode_values, parse_output
 from components.settings.installation import InstallationSettings
 from components.settings.observability import ObservabilitySettings
 from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
 from components.settings.rabbitmq import RabbitmqSettings
-from components.settings.registry import REGISTRIES, RegistrySettings
+from components.settings.registry import ECR, REGISTRIES, RegistrySettings
 from components.settings.release_defaults import RELEASE_DEFAULTS, select_defaults
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
@@ -45,17 +46,6 @@ from components.settings.storage import StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
 from components.settings.tenants import TenantSettings
 from kn_common.variables import SETTING, Setting, to_variables
-
-
-class SettingsError(pulumi.RunError, ValueError):
-    """Invalid configuration. The message and `problems` list all validation errors.
-
-    For a RunError, the Pulumi CLI prints only the message. For other exceptions it adds a traceback.
-    """
-
-    def __init__(self, problems: Sequence[str]) -> None:
-        super().__init__("stack configuration:\n" + "\n".join(f"- {problem}" for problem in problems))
-        self.problems = tuple(problems)
 
 
 def _join_list(text: str) -> str:
@@ -117,9 +107,9 @@ class PlatformSettings(Group):
     defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "")
     """Release whose defaults the stack uses. Keys that are set take precedence.
 
-    Set it in every new stack. An upgrade of the platform never changes it.
+    Set it in every new stack. See [Defaults by release](#defaults-by-release).
 
-    Default: none; the stack keeps the defaults of release 0.3.
+    Default: none; the defaults in these tables apply.
     """
     namespace: str = setting(values.label, derived=lambda environment, _: naming.namespace(environment))
     """Namespace of the platform and its functions.
@@ -165,6 +155,8 @@ class PlatformSettings(Group):
     stores: StoresSettings = dataclasses.field(default_factory=StoresSettings)
     tenants: TenantSettings = dataclasses.field(default_factory=TenantSettings)
     tls: TlsSettings
+    explicit_keys: frozenset[str] = dataclasses.field(default=frozenset(), compare=False)
+    """The keys that the configuration sets."""
 
     def __post_init__(self) -> None:
         """Set the defaults that depend on several groups."""
@@ -237,13 +229,16 @@ class PlatformSettings(Group):
                 "ports inside a mesh, so functions could bypass the check of their events; remove one of "
                 "the two keys"
             )
+        if self.registry.provider == ECR and not self.aws.account_id:
+            return errors  # The images are checked after the lookup of the cluster's account.
         registry = self.registry_address
         default_remedy = "add its registry, or move the image to an allowed registry"
+        image = self.service_image
         remedies = {
             f"the function images in {self.functions_image}": (
                 f"add {registry}, or set registryAddress and registryRepository to an allowed location"
             ),
-            f"serviceImage {self.service_image}": default_remedy,
+            **({f"serviceImage {image}": default_remedy} if isinstance(image, str) else {}),
             f"buildExecutorImage {self.builds.executor_image}": default_remedy,
             **({f"scanImage {self.scan.image}": default_remedy} if self.scan.image else {}),
             **{f"functionImageSources {source}": "add it" for source in self.functions.image_sources},
@@ -270,12 +265,20 @@ class PlatformSettings(Group):
         return MESHES[self.mesh] if self.mesh and self.capacity else None
 
     @property
+    def uses_pod_identity(self) -> bool:
+        """Whether the stack creates IAM roles for EKS Pod Identity."""
+        if self.aws.pod_identity is not None:
+            return self.aws.pod_identity
+        has_roles = self.access.service_role_arn or self.access.build_role_arn
+        return bool(self.defaults) and not (self.aws.knows_pods or self.aws.eks_cluster or has_roles)
+
+    @property
     def storage_region(self) -> str:
         """Region of the object storage."""
         return self.storage.region or self.aws.region
 
     @property
-    def service_image(self) -> str:
+    def service_image(self) -> pulumi.Input[str]:
         """Image of the control plane and of the build monitor."""
         repository = f"{self.registry_address}/{self.registry.service_repository}"
         return self.service.image or f"{repository}:{self.environment}-latest"
@@ -299,12 +302,14 @@ class PlatformSettings(Group):
 
     @classmethod
     def parse(
-        cls, texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]] | None = None
+        cls, texts: Mapping[str, Any], secrets: Mapping[str, pulumi.Output[str]] | None = None
     ) -> "PlatformSettings":
-        """Build settings from plaintext values and secrets, by key. Raises SettingsError.
+        """Build settings from values and secrets, by key. Raises SettingsError.
 
-        A secret key among the plaintext values is an error.
+        A value is text, or anything else that a stack file can contain. The keys in OUTPUT_KEYS also accept
+        outputs, and secret keys accept nothing else.
         """
+        outputs = _parse_outputs(texts)
         problems = [
             f"unknown key {key}{_suggestion(key)}; see docs/reference/stack-keys.md"
             for key in sorted(texts.keys() - KEYS.keys())
@@ -313,20 +318,24 @@ class PlatformSettings(Group):
             f"{key} is stored in plain text; rotate the value and set it with `pulumi config set --secret "
             f"{key}`"
             for key in texts
-            if key in KEYS and KEYS[key].is_secret
+            if key in KEYS and KEYS[key].is_secret and key not in outputs
         ]
+        texts = encode_values({key: value for key, value in texts.items() if key not in outputs}, problems)
+        outputs |= secrets or {}
+        explicit_keys = frozenset((*filter(texts.get, texts), *outputs))
         if not texts.get("environment"):  # the only key without a default
             problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
-        implied = select_defaults(texts) | derive_store_keys(texts)
+        implied = select_defaults(texts | outputs) | derive_store_keys(texts)
+        implied |= EKS_DEFAULTS if texts.get("awsEksCluster") else {}
         texts = {**texts, **{key: text for key, text in implied.items() if not texts.get(key)}}
-        parsed, invalid_groups = _read(texts, secrets or {}, problems)
+        parsed, invalid_groups = _read(texts, outputs, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
         environment = parsed[""].get("environment", "")
         explicit = {group: dict(fields) for group, fields in parsed.items()}
         for key in KEYS.values():
             if key.setting.derived and key.field not in explicit[key.group]:
                 parsed[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
-        top_level = parsed[""]
+        top_level = parsed[""] | {"explicit_keys": explicit_keys}
         groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
         if not {"quota", "functions"} & invalid_groups:
             problems += groups["quota"].compare_requests(environment, groups["functions"])
@@ -357,8 +366,17 @@ KEYS: Final[Mapping[str, Key]] = {
 """All stack configuration keys."""
 
 
+def _parse_outputs(values: Mapping[str, Any]) -> dict[str, pulumi.Output[str]]:
+    """Return the outputs among the values, for the keys that accept them."""
+    return {
+        name: parse_output(name, value, key.setting.read) if key.setting.read else pulumi.Output.secret(value)
+        for name, key in KEYS.items()
+        if isinstance(value := values.get(name), pulumi.Output) and (key.is_secret or name in OUTPUT_KEYS)
+    }
+
+
 def _read(
-    texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]], problems: list[str]
+    texts: Mapping[str, str], outputs: Mapping[str, pulumi.Output[str]], problems: list[str]
 ) -> tuple[dict[str, dict[str, Any]], set[str]]:
     """Return the parsed values by group and field, and the groups that have invalid values.
 
@@ -373,7 +391,7 @@ def _read(
             except ValueError as error:
                 problems.append(f"{name} is {text!r}: {error}")
                 invalid_groups.add(key.group)
-    for name, value in secrets.items():
+    for name, value in outputs.items():
         parsed[KEYS[name].group][KEYS[name].field] = value
     return parsed, invalid_groups
 

@@ -150,6 +150,7 @@ def _declare(program, config, secrets):
     logger.warning = monitor.warnings.append
     pulumi.runtime.set_mocks(None, project="knative-lambda", stack="test", monitor=monitor, logger=logger)
     pulumi.runtime.set_all_config(config, list(secrets))
+    settings.get_engine().RequirePulumiVersion = lambda request: None
     settings.SETTINGS.callbacks = HOOKS
 
     @pulumi.runtime.test

@@ -13,9 +13,9 @@ from components.cluster_checks import create_check_hook
 def test_check_runs_while_registrations_occupy_the_default_executor(monkeypatch):
     monkeypatch.setattr(pulumi, "ResourceHook", lambda name, callback, options: callback)
     monkeypatch.setattr(pulumi.runtime, "get_config", lambda key: None)
-    hook = create_check_hook("check", lambda client, args: "rejected")
 
     async def register():
+        hook = create_check_hook("check", lambda client, args: "rejected", None)
         loop, response = asyncio.get_running_loop(), threading.Event()
         loop.set_default_executor(ThreadPoolExecutor(1))
         loop.run_in_executor(None, response.wait)

@@ -7,6 +7,7 @@ import pytest
 from components.manifests import function, job_run, kaniko, quota, replay_test, schedule
 from components.settings import SettingsError
 from components.settings.environment_defaults import CAPACITIES
+from components.settings.release_defaults import RELEASE_DEFAULTS
 from service.config.settings import read as read_service
 from tests.components.examples import BUILD, FUNCTION
 from tests.components.manifest_assertions import variables
@@ -15,7 +16,7 @@ from tests.components.pulumi_mocks import environment, parse
 from tests.components.test_quota import USES, number, pod_resources
 from tests.components.test_small_defaults import NEW_STACK
 
-KEYS = {key: NEW_STACK[key] for key in ("functionKeepWarmSeconds", "functionLimitsMillicores")}
+KEYS = {key: RELEASE_DEFAULTS["v0.4"][key] for key in ("functionKeepWarmSeconds", "functionLimitsMillicores")}
 OLD_INSTANCE = (125, 192, 1000, 640, 1)
 """What a default function's container and queue-proxy use of USES, and of the pods."""
 NEW_INSTANCE = (125, 192, 1500, 640, 1)

@@ -37,6 +37,9 @@ def test_outputs_of_an_environment_are_exported(name):
         "build_account": "kaniko-builder",
         "service_account": "knative-lambda-builder",
         "webhook_paths": {},
+        "api_token": "",
+        "service_role_arn": "",
+        "build_role_arn": "",
         "gitops_role_arn": "",
         "source_bucket": f"knative-lambda-{name}-fusion-modules-tmp",
         "context_bucket": f"knative-lambda-{name}-context-tmp",
@@ -132,10 +135,13 @@ def test_custom_namespace_is_used_throughout():
 
 
 def test_warns_about_missing_aws_roles():
-    (of_both,), (of_one,) = environment().warnings, environment_with("buildRoleArn").warnings
+    """The first warning of each stack is about `defaults`."""
+    (_, of_both), (_, of_one) = environment().warnings, environment_with("buildRoleArn").warnings
     assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
     assert "or set serviceRoleArn to existing roles" in of_one
-    assert environment_with("awsOidcIssuerUrl").warnings == environment_with(**ELSEWHERE).warnings == []
+    assert (
+        environment_with("awsOidcIssuerUrl").warnings[1:] == environment_with(**ELSEWHERE).warnings[1:] == []
+    )
 
 
 def test_aws_environment_requires_sdk(monkeypatch):

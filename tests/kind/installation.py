@@ -16,9 +16,6 @@ NAMESPACE = "knative-lambda-dev"
 STACK_KEYS = {
     "operators": "all",
     "stores": "cluster",
-    "serviceConsole": "true",
-    "serviceImageBuild": "true",
-    "waitForReady": "true",
     "observabilityEnabled": "false",
     # Smaller requests leave room for builds and functions on a node with four CPUs.
     "operatorsRequestsMillicores": "20",

@@ -131,24 +131,15 @@ def test_pulumi_reports_the_programs_configuration_errors(tmp_path):
 
 
 @pytest.mark.parametrize("stack", ["dev", "stg", "prd"])
-def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
+def test_only_new_projects_have_the_current_defaults(tmp_path, stack):
     environment_project.write_project(tmp_path)
     new, shipped = (
         yaml.safe_load((folder / "stacks" / f"Pulumi.{stack}.yaml").read_text())["config"]
         for folder in (tmp_path, ROOT)
     )
-    assert "knative-lambda:parserStartReply" not in shipped
+    assert "knative-lambda:defaults" not in shipped
     assert new == {
         **shipped,
-        "knative-lambda:eventingSharedTriggers": "true",
-        "knative-lambda:functionKeepWarmSeconds": "300",
-        "knative-lambda:functionLimitsMillicores": "1000",
-        "knative-lambda:functionLoopDetection": "true",
-        "knative-lambda:knativeEventingMinimal": "true",
-        "knative-lambda:knativeProbeMilliseconds": "50",
-        "knative-lambda:parserStartReply": "false",
-        "knative-lambda:registryUnusedImageMinutes": "1440",
-        "knative-lambda:serviceDeployManagesTokens": "false",
-        "knative-lambda:tenantIsolation": "true",
-        "knative-lambda:tenantQuotas": json.dumps({"*": environment_project.NEW_STACK_QUOTAS}),
+        "knative-lambda:defaults": "v0.4",
+        "knative-lambda:rabbitmqImage": environment_project.NEW_RABBITMQ_IMAGE,
     }

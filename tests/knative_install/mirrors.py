@@ -11,9 +11,10 @@ from components.knative_versions import PINNED_VERSION, load_releases
 from components.manifests import stores
 from components.manifests.image_mirror import mirrored
 from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
-from components.manifests.operator_objects import RABBITMQ_IMAGE, list_images
+from components.manifests.operator_objects import list_images
 from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE
 from components.settings.builds import EXECUTOR_IMAGE
+from kn_lambda.environment_project import NEW_RABBITMQ_IMAGE
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run
 from tests.infrastructure.layout import CACHE
@@ -75,7 +76,7 @@ def import_images(installer: Installer) -> None:
     """Import the images that the stack itself names: Serving, RabbitMQ, Kaniko and the stores."""
     layout = installer.layout
     _import_knative(installer, SERVING)
-    rabbitmq.provide_server_image(layout, _name(installer, RABBITMQ_IMAGE))
+    rabbitmq.provide_server_image(layout, _name(installer, NEW_RABBITMQ_IMAGE))
     kaniko.import_executor(layout, _name(installer, EXECUTOR_IMAGE))
     storage = {"usr/local/bin/versitygw": programs.build_command(VERSITYGW, "versitygw").read_bytes()}
     layers = [_read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]

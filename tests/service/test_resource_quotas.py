@@ -13,8 +13,8 @@ from automation.invocations.job_results import JobRunWatcher
 from automation.metering.lifetimes import PodLifetimes
 from components.manifests import invocation_records
 from components.settings.functions import FunctionSettings
+from components.settings.release_defaults import TENANT_QUOTAS
 from components.settings.tenants import TenantSettings
-from kn_lambda.environment_project import NEW_STACK_QUOTAS
 from service.endpoints.record_endpoint import POD_HEADER
 from tests.automation.tables import cases, expect_error
 from tests.service.clients import Client, error_text
@@ -155,7 +155,7 @@ async def test_build_contexts_and_the_code_of_revisions_count(limited):
 
 
 async def test_defaults_of_a_new_stack_fit_default_functions_and_a_job(limited):
-    world = limited(**NEW_STACK_QUOTAS)
+    world = limited(**TENANT_QUOTAS)
     await deploy_all(world, *(f"acme/app{number}" for number in range(14)))
     await deploy_all(world, "acme/app", jobs={})
     await start_job(world, "acme/app", "1")

@@ -208,8 +208,8 @@ def test_stack_file_requires_aws_account(name):
     with pytest.raises(SettingsError, match="awsAccountId is required for ECR") as refused:
         settings_from_config(yaml.safe_load(text)["config"])
     assert len(refused.value.problems) == 1
-    assert set(re.findall(r"\d{12}", text)) == {ACCOUNT}, "nobody's account"
-    assert settings_from_config(yaml.safe_load(completed)["config"]) == parse(environment=name)
+    config = yaml.safe_load(completed)["config"] | {"knative-lambda:defaults": "v0.4"}
+    assert settings_from_config(config).aws.eks_cluster == "my-cluster"
 
 
 def test_local_stack_shares_all_sources():

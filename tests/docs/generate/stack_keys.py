@@ -15,6 +15,7 @@ from components.naming import ENVIRONMENTS
 from components.platform import Platform
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
+from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
 from components.settings.stack_configuration import GROUPS, KEYS, Key, PlatformSettings
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "stack-keys.md"
@@ -31,7 +32,7 @@ and output of that stack. To set a key, run:
 pulumi config set --stack dev KEY VALUE
 ```
 
-- Only `environment` is always required. `awsAccountId` is required if images are stored in ECR.
+- Only `environment` is always required. ECR also requires `awsEksCluster` or `awsAccountId`.
 - Add `--secret` for keys of the type *secret*.
 - In the YAML file, keys have the prefix `knative-lambda:`.
 - Write a list as comma-separated values or as a YAML list.
@@ -40,6 +41,16 @@ pulumi config set --stack dev KEY VALUE
 - Key names use *third party* for a tenant, *calls* for invocations and *service* for the control plane.
 
 The [installation guide](../get-started/install-with-pulumi.md) shows the keys that most environments set.
+"""
+
+DEFAULTS = """\
+## Defaults by release
+
+The key `defaults` selects a column of this table, which replaces the defaults in the other sections. A stack
+with that key also [generates its first token](#stack-outputs), and never renames a bucket, repository or role
+unless a key sets the new name. `waitForReady` stays `false` if the stack neither builds nor names the control
+plane's image. For an existing stack, see
+[Adopt the current defaults](../operations/upgrade.md#adopt-the-current-defaults).
 """
 
 PROVIDER_KEYS = """\
@@ -73,7 +84,7 @@ class Section:
 
 
 SECTIONS = (
-    Section("Environment", "environment|namespace|engine"),
+    Section("Environment", "environment|defaults|namespace|engine"),
     Section("Installation", "installer|imageMirror|waitForReady"),
     Section(
         "Operators", "operators", "See [Operators](../operations/operators.md) for upgrades and removal."
@@ -126,6 +137,7 @@ SECTIONS = (
         "aws|(build|service)Role",
         "Deploying to AWS requires the AWS SDK. Install it with `make aws`. For credentials, endpoints and\n"
         "tags, see the [provider keys](#kubernetes-and-aws-provider-keys).",
+        "Of the stacks with the same `environment`, account and region, only one can set `registryUpstream`.",
     ),
     Section(
         "Object storage",
@@ -230,7 +242,12 @@ TYPES_BY_PARSER: Mapping[object, str] = {
 
 def render() -> str:
     """Return the page as Markdown."""
-    blocks = [INTRODUCTION]
+    changes = (
+        (f"`{name}`", describe_default(KEYS[name]), *(f"`{row[name]}`" for row in RELEASE_DEFAULTS.values()))
+        for name in RELEASE_DEFAULTS[CURRENT_DEFAULTS]
+    )
+    headers = ("Key", "Without `defaults`", *(f"`{release}`" for release in RELEASE_DEFAULTS))
+    blocks = [INTRODUCTION, DEFAULTS, format_table(headers, changes)]
     for section in SECTIONS:
         rows = [format_key(name, key) for name, key in KEYS.items() if re.match(section.keys, name)]
         table = format_table(("Key", "Type", "Default", "Description"), rows)
@@ -240,7 +257,7 @@ def render() -> str:
     blocks += [
         PROVIDER_KEYS,
         "## Stack outputs",
-        "Read an output with `pulumi stack output NAME`. Add `--show-secrets` for `webhook_paths`.",
+        "Read an output with `pulumi stack output NAME`. Add `--show-secrets` for secret ones.",
         format_table(("Output", "Description"), ((f"`{name}`", text) for name, text in outputs.items())),
     ]
     return "\n\n".join(block.strip() for block in blocks if block) + "\n"

@@ -1,0 +1,78 @@
+"""The stack key `defaults`, and the other settings of a new stack."""
+
+import re
+
+import pytest
+
+from components.settings import KEYS, SettingsError, token_rules
+from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
+from kn_lambda.environment_project import NEW_RABBITMQ_IMAGE, NEW_STACK_DEFAULTS
+from tests.components.examples import UNWATCHED
+from tests.components.pulumi_mocks import ROOT, environment, is_secret, parse
+
+NEW_STACK = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+
+
+def test_every_path_sets_the_same_keys():
+    guide = (ROOT / "docs/get-started/install-with-pulumi.md").read_text()
+    typed = dict(re.findall(r"^pulumi config set (\S+) (\S+)", guide, re.MULTILINE))
+    example = (ROOT / "examples/pulumi-eks/__main__.py").read_text()
+
+    assert NEW_STACK["defaults"] == CURRENT_DEFAULTS
+    assert NEW_STACK.items() <= typed.items()
+    assert len(typed) <= 5
+    assert all(f'"{key}": "{value}"' in example for key, value in NEW_STACK.items())
+
+
+@pytest.mark.parametrize("release", RELEASE_DEFAULTS)
+def test_row_has_only_known_keys(release):
+    assert RELEASE_DEFAULTS[release].keys() <= KEYS.keys()
+
+
+def test_explicit_keys_win():
+    settings = parse(defaults="v0.4", tenantIsolation="false", functionKeepWarmSeconds="0")
+
+    assert (settings.tenants.isolation, settings.functions.keep_warm_seconds) == (False, 0)
+    assert settings.delivery.eventing_shared_triggers
+
+
+def test_unknown_release_is_rejected():
+    with pytest.raises(SettingsError, match=r"defaults is '0\.4': .*v0\.4"):
+        parse(defaults="0.4")
+
+
+def test_only_a_cluster_without_the_key_is_told_to_set_it():
+    (warning,) = environment(**UNWATCHED).warnings
+
+    assert "set defaults to v0.4" in warning
+    assert environment(**UNWATCHED | NEW_STACK).warnings == environment("local").warnings == []
+
+
+def test_update_does_not_wait_for_an_image_that_is_pushed_later():
+    assert parse(defaults="v0.4").installation.wait_for_ready
+    assert not parse(defaults="v0.4", serviceImageBuild="false").installation.wait_for_ready
+
+
+def test_first_token_is_generated_as_a_secret():
+    declared = environment(**UNWATCHED | NEW_STACK)
+    (line,) = map(token_rules.token, declared["service-tokens"]["stringData"].values())
+
+    assert (line.token, {*line.rights}) == (declared.exports["api_token"], {*token_rules.RIGHTS})
+    assert is_secret(declared.outputs["platform"]["api_token"])
+
+
+@pytest.mark.parametrize("keys", [{}, NEW_STACK | {"serviceApiTokens": "t" * 32}])
+def test_no_token_is_generated_for_other_stacks(keys):
+    assert "api-token" not in environment(**UNWATCHED | keys)
+
+
+@pytest.mark.parametrize(
+    ("keys", "image"),
+    [
+        ({}, None),
+        (NEW_STACK, NEW_RABBITMQ_IMAGE),
+        ({"rabbitmqImage": "rabbitmq:4", "imageMirror": "m.test"}, "m.test/docker.io/library/rabbitmq:4"),
+    ],
+)
+def test_rabbitmq_image(keys, image):
+    assert environment(**UNWATCHED | keys)["backing-rabbitmq-cluster"]["spec"].get("image") == image
