@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable
 
 from tests.alerts.dependencies import build_kube_state_metrics
-from tests.infrastructure import control_plane, node, policies, pulumi_cli
+from tests.infrastructure import control_plane, node, policies, pulumi_cli, pulumi_language_host
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.layout import Layout
 from tests.knative_install import mirrors
@@ -25,6 +25,7 @@ def _prepare_node() -> None:
 
 
 def _build_pulumi() -> None:
+    pulumi_language_host.install(pulumi_cli.DEFAULT_FOLDER.expanduser())
     pulumi_cli.build(pulumi_cli.DEFAULT_FOLDER.expanduser(), plugin=True)
 
 

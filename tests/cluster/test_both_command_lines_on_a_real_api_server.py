@@ -17,7 +17,6 @@ import pytest
 
 from tests.cluster.server import USES_DEV_NAMESPACES, Server
 from tests.on_the_path import needs
-from tests.pulumi_host import environment_with_host
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
@@ -79,7 +78,7 @@ def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
         key: value for key, value in os.environ.items() if not key.startswith(("PULUMI_", "PYTEST_"))
     }
     return {
-        **environment_with_host(inherited),
+        **inherited,
         "PYTHONPATH": str(ROOT),
         "KUBECONFIG": kubeconfig,
         "PULUMI_HOME": str(folder / "home"),

@@ -16,7 +16,6 @@ from tests.infrastructure.layout import Layout
 from tests.knative import releases
 from tests.knative.installer import Installer
 from tests.on_the_path import needs
-from tests.pulumi_host import environment_with_host
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster
@@ -178,7 +177,7 @@ def test_pulumi_up_installs_the_same_environment(workstation, empty_cluster):
     workstation.up(*flags, "--preview-only")
     (workstation.project / ".venv").symlink_to(sys.prefix)
     env = {
-        **environment_with_host({"PATH": os.environ["PATH"]}),
+        "PATH": os.environ["PATH"],
         **workstation.env,
         "KUBECONFIG": os.pathsep.join((empty_cluster.kubeconfig, str(workstation.home / "second.yaml"))),
         "PULUMI_CONFIG_PASSPHRASE_FILE": str(workstation.project / ".passphrase"),

@@ -16,7 +16,6 @@ from tests.components.pulumi_mocks import parse
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, Installed, build_wheel
 from tests.on_the_path import needs
-from tests.pulumi_host import environment_with_host
 
 RUN_WITH_MOCKS = """
 import runpy
@@ -114,11 +113,13 @@ def test_pulumi_reports_the_programs_configuration_errors(tmp_path):
     project = copy_checkout(tmp_path)
     # An existing stack can have an unquoted number here, so Pulumi.yaml must not require a string.
     write_files(project, {"stacks/Pulumi.new.yaml": "config:\n  knative-lambda:awsAccountId: 123456789012\n"})
-    variables = environment_with_host(os.environ) | {
+    (project / ".venv").symlink_to(sys.prefix)
+    variables = os.environ | {
         "PULUMI_HOME": str(tmp_path / "home"),
         "PULUMI_BACKEND_URL": f"file://{tmp_path}",
         "PULUMI_CONFIG_PASSPHRASE": "test",
         "PULUMI_SKIP_UPDATE_CHECK": "true",
+        "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
     }
     options = {"cwd": project, "env": variables, "capture_output": True, "text": True}
     subprocess.run(["pulumi", "stack", "init", "new"], check=True, **options)

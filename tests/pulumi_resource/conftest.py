@@ -16,7 +16,6 @@ from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
 from tests import salts
 from tests.kn_lambda.cli_helpers import ROOT, isolate_home, run_command_line, write_files
-from tests.pulumi_host import environment_with_host
 from tests.pulumi_resource.stacks import ENGINE, Stack
 from tests.waiting import eventually
 
@@ -66,7 +65,8 @@ def home(tmp_path, monkeypatch):
     salts.use_fixed_salts(monkeypatch)
     for name in [name for name in os.environ if name.startswith("PULUMI_")]:
         monkeypatch.delenv(name)
-    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}:{environment_with_host(os.environ)['PATH']}")
+    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}:{os.environ['PATH']}")
+    monkeypatch.setenv("PULUMI_PYTHON_CMD", sys.executable)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path / 'state'}")
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "passphrase of the tests")
     monkeypatch.setenv("PULUMI_SKIP_UPDATE_CHECK", "true")

@@ -56,7 +56,7 @@ def pulumi_extra(wheel, tmp_path_factory):
 
 def run(programs, *words, folder=None, fails=False):
     variables = {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}"}
-    for name in ("PYTHONPATH", "PYTHONDONTWRITEBYTECODE"):
+    for name in ("PYTHONPATH", "PYTHONDONTWRITEBYTECODE", "PULUMI_PYTHON_CMD"):
         variables.pop(name, None)
     done = subprocess.run(words, cwd=folder, env=variables, capture_output=True, text=True, check=False)
     assert bool(done.returncode) == fails, done.stdout + done.stderr
