@@ -66,8 +66,14 @@ def _check_location(
     bucket, _, key = location.removeprefix("s3://").partition("/")
     ids = function.third_party_id, function.parser_id
     if location and not naming.is_own_source(key, *ids, is_upload=bucket == settings.context_bucket):
+        is_shared = (bucket, key) == (settings.source_bucket, naming.source_prefix(function.parser_id))
+        limit = (
+            "only an operator's build.start without a source can"
+            if is_shared and settings.source_fallback
+            else "its next build cannot"
+        )
         yield (
-            f"{function} keeps running, but its next build cannot read {location}",
+            f"{function} keeps running, but {limit} read {location}",
             f"move the code to {naming.own_source_prefix(*ids)}, or use kn-lambda deploy",
         )
 

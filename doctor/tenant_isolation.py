@@ -24,6 +24,7 @@ from doctor.object_storage import service_environment
 from service.config.variables import SettingsError
 
 SUBJECT: Final = "tenant isolation"
+_FALLBACK_VARIABLE: Final = "SOURCE_FALLBACK"
 _VARIABLE: Final = "TENANT_ISOLATION"
 _FUNCTION_SOURCE_PREFIX: Final = "io.knative.lambda/lambda-"
 
@@ -60,7 +61,7 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         *_check_gateway(live_objects, manifests),
         *_check_secrets(cluster, namespace),
         *_check_jobs(cluster, namespace),
-        *_check_records(cluster, [*secrets, declared | live]),
+        *_check_records(cluster, [*secrets, declared | live], has_fallback=_FALLBACK_VARIABLE in variables),
     ]
     yield from consequences
     if not consequences:
@@ -157,10 +158,13 @@ def _check_jobs(cluster: Cluster, namespace: str) -> Iterator[Finding]:
         )
 
 
-def _check_records(cluster: Cluster, live_manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def _check_records(
+    cluster: Cluster, live_manifests: Sequence[Manifest], *, has_fallback: bool
+) -> Iterator[Finding]:
     try:
         with open_settings(cluster, live_manifests) as settings:
-            isolated = replace(settings, tenants=replace(settings.tenants, isolation=True))
+            tenants = replace(settings.tenants, isolation=True)
+            isolated = replace(settings, tenants=tenants, source_fallback=has_fallback)
             findings = [_note(found, remedy) for found, remedy in find_affected_functions(isolated)]
         yield from findings
     except (PlatformError, SettingsError, ValueError) as error:

@@ -4,7 +4,7 @@ import contextlib
 from typing import Final
 
 from automation.errors import InvalidEvent, SourceNotFound
-from automation.events.model import BuildRequest
+from automation.events.model import BuildRequest, BuildStart
 from automation.ports import ObjectLocation, SourceStore
 from automation.settings import AutomationSettings
 from automation.source.code import Code
@@ -37,6 +37,9 @@ def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[
                 "uploads for this function; move the code there"
             )
         return [ObjectLocation(bucket=bucket, key=event.source_prefix)]
+    may_read_shared = isinstance(event, BuildStart) and event.may_read_shared
+    if settings.source_fallback and may_read_shared and bucket == settings.source_bucket:
+        policy = naming.OWN_FIRST
     keys = {
         naming.SHARED: [shared_prefix],
         naming.OWN_FIRST: [own_prefix, shared_prefix],

@@ -307,6 +307,8 @@ class BuildStart:
     revision: int = 0
     """The revision to rebuild because its image is missing, or 0. Senders cannot set it."""
     reason: str = ""
+    may_read_shared: bool = field(default=False, compare=False)
+    """Whether an operator sent it, so that an isolated tenant may get shared code. Senders cannot set it."""
 
     @classmethod
     def rebuild(cls, meta: EventMeta, function: FunctionId, revision: int, reason: str) -> Self:

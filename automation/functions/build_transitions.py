@@ -255,9 +255,12 @@ def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionSta
             public=f"cannot retry the latest build of {state.function}",
         )
     is_same_language = event.language in (None, build.language)
+    # Otherwise a tenant could remove its own code, and get the shared code with an operator's retry.
+    was_shared = build.location.split("/", 3)[-1] == naming.source_prefix(state.function.parser_id)
     repeated = replace(
         event,
         build_id=None,
+        may_read_shared=event.may_read_shared and was_shared,
         source_bucket=event.source_bucket or build.source_bucket or None,
         source_prefix=event.source_prefix or build.source_prefix or None,
         language=event.language or build.language or None,

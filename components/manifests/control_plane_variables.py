@@ -88,6 +88,8 @@ class ControlPlaneVariables:
     """Bucket of function code. Defaults to the environment's bucket."""
     context_bucket: str = setting(BUCKET, "", variable="S3_TMP_BUCKET")
     """Bucket of build contexts. Defaults to the environment's bucket."""
+    source_fallback: bool = setting(FLAG, False, variable="SOURCE_FALLBACK")
+    """Whether an operator's `build.start` reads the shared location if an isolated tenant has no code."""
     source_max_file_bytes: int = setting(_SOURCE_BYTES, SOURCE_FILE_BYTES, variable="SOURCE_MAX_FILE_BYTES")
     """Maximum size of one file of a function."""
     source_max_total_bytes: int = setting(

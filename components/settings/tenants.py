@@ -20,8 +20,7 @@ class TenantSettings(Group):
     isolation: bool = setting(values.flag, False, variable="TENANT_ISOLATION")
     """Whether a tenant's functions and builds are isolated from those of other tenants.
 
-    `kn-lambda env up` and `env new` set it to `true` for a new stack. For an existing stack,
-    `kn-lambda env doctor` lists what would stop working.
+    For an existing stack, `kn-lambda env doctor` lists what would stop working.
     """
     placement: str = setting(values.checked(tenant_placement.parse), "", variable="TENANT_PLACEMENT")
     """The `runtimeClassName`, `nodeSelector` and `tolerations` of functions, Jobs and builds, by tenant.
@@ -38,7 +37,7 @@ class TenantSettings(Group):
     `secrets`, `tokens`, `cpuMillicores`, `memoryMib`, `storageMib` and `stages`.
 
     An example is `{"*": {"functions": 20}, "acme": {"functions": 200}}`. `*` has the defaults, and `null`
-    means no limit. `kn-lambda env up` and `env new` set quotas for a new stack.
+    means no limit.
 
     Type: JSON object.
     Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.

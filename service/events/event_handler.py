@@ -20,6 +20,7 @@ from automation.events.model import (
     BuildComplete,
     BuildFailed,
     BuildRequest,
+    BuildStart,
     CustomEvent,
     Event,
     FunctionEvent,
@@ -148,7 +149,8 @@ class CloudEventHandler:
             raise
         event, reply = await self.process(incoming, context)
         if reply.status == PENDING_APPROVAL:
-            await self.store_plan_event(reply, serialize_message(pairs, body))
+            stored = serialize_message(pairs, body, is_from_operator=incoming.is_from_operator)
+            await self.store_plan_event(reply, stored)
         if reply.answer:
             return EventResponse(reply.answer.status, dict(reply.answer.headers), reply.answer.body)
         now, source = datetime.datetime.now(datetime.UTC), self._settings.source
@@ -206,6 +208,8 @@ class CloudEventHandler:
         event = authorize_event(event, context.sender, again=is_replay)
         if context.tenant:
             event = self._restrict_event(event, context.tenant)
+        elif isinstance(event, BuildStart) and incoming.is_from_operator:
+            event = replace(event, may_read_shared=True)
         context.describe(event)
         if context.tenant and not meta.batch:
             tenant_id = _charged_tenant(context.tenant, [event])

@@ -273,6 +273,8 @@ class IncomingEvent:
     mode: Mode
     event: Event | InvalidEvent
     """The typed event, or the error with its problems."""
+    is_from_operator: bool = False
+    """Whether its original sender may act for every tenant."""
 
 
 def read(headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext) -> IncomingEvent:
@@ -293,17 +295,21 @@ def read_batch(
     ]
 
 
-def serialize_message(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
+def serialize_message(
+    headers: Iterable[tuple[str, str]], body: bytes, *, is_from_operator: bool = False
+) -> bytes:
     """Serialize a message for storage, with only the headers that belong to its event."""
     event_headers = {name: text for name, text in headers if name == "content-type" or name.startswith("ce-")}
-    return json.dumps({"headers": event_headers, "body": base64.b64encode(body).decode()}).encode()
+    stored = {"headers": event_headers, "body": base64.b64encode(body).decode(), "operator": is_from_operator}
+    return json.dumps(stored).encode()
 
 
 def read_stored(message: bytes, extensions: Mapping[str, Any], context: RequestContext) -> IncomingEvent:
-    """Parse a stored message, with additional attributes."""
+    """Parse a stored message, with additional attributes. It stays its sender's, whoever reads it."""
     stored = json.loads(message)
     received = decode(stored["headers"].items(), base64.b64decode(stored["body"]))
-    return parse_received(replace(received, attributes={**received.attributes, **extensions}), context)
+    incoming = parse_received(replace(received, attributes={**received.attributes, **extensions}), context)
+    return replace(incoming, is_from_operator=stored.get("operator", False))
 
 
 def parse_received(received: Received, context: RequestContext) -> IncomingEvent:
@@ -313,8 +319,7 @@ def parse_received(received: Received, context: RequestContext) -> IncomingEvent
     attributes = {name: received.attributes[name] for name in _LOGGED if name in received.attributes}
     parser = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     try:
-        return IncomingEvent(
-            attributes, received.mode, parser(received.attributes, received.data, **event_context.ids)
-        )
+        event = parser(received.attributes, received.data, **event_context.ids)
+        return IncomingEvent(attributes, received.mode, event, is_from_operator=not context.tenant)
     except InvalidEvent as error:
         return IncomingEvent(attributes, received.mode, error)

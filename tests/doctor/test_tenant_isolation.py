@@ -99,6 +99,12 @@ async def test_finds_nothing_for_code_that_publishes_custom_events(live_variable
     assert check(ON, live) == Like("ok: the next update switches it on; nothing was found…")
 
 
+async def test_names_who_can_still_build_shared_code(live_variables):
+    live = await live_variables(naming.source_prefix, shared=b"")
+
+    assert "only an operator's build.start without a source" in check(ON | {"SOURCE_FALLBACK": "true"}, live)
+
+
 async def test_lists_what_would_stop_working(live_variables):
     await live_variables(own_folder, commands=SENDS_COMMAND, direct=KNOWS_BROKER)
     live = await live_variables(naming.source_prefix, shared=b"")
