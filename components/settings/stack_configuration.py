@@ -17,6 +17,7 @@ from components import naming
 from components.engines import EMBEDDED, ENGINE_VARIABLE, ENGINES
 from components.manifests import stores
 from components.manifests.capacity import Capacity
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.external_secrets import REGISTRY, STORAGE
 from components.manifests.image_mirror import mirrored
 from components.manifests.mesh import MESHES, Mesh
@@ -188,8 +189,14 @@ class PlatformSettings(Group):
             result |= getattr(self, name).variables()
         if not self.runs_registry:
             result |= to_variables(RegistrySettings, unused_image_minutes="")
+        result |= to_variables(ControlPlaneVariables, source_fallback=self.has_source_fallback)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))
+
+    @property
+    def has_source_fallback(self) -> bool:
+        """Whether an operator can build shared code for an isolated tenant."""
+        return bool(self.defaults) and self.tenants.isolation and not self.builds.source_place
 
     @property
     def registry_address(self) -> str:
