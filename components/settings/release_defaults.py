@@ -49,4 +49,6 @@ def select_defaults(texts: Mapping[str, Any]) -> dict[str, str]:
     row = dict(RELEASE_DEFAULTS.get(texts.get("defaults", "").lower(), {}))
     if texts.get("serviceImageBuild") == "false" and not texts.get("serviceImage"):
         row.pop("waitForReady", None)  # The image is pushed after the update that creates its repository.
+    if texts.get("environment", "").lower() == "local":
+        row.pop("eventingSharedTriggers", None)  # They need RabbitMQ.
     return row
