@@ -11,6 +11,8 @@ from rich.console import Console
 from kn_lambda.local_platforms import advertise
 from kn_lambda.settings import state_folder
 
+_STACK_KEYS = ("defaults", "engine")
+
 
 def main() -> int:
     """Parse the arguments, run the command and return the exit status."""
@@ -26,6 +28,8 @@ def main() -> int:
         subparser.add_argument(
             "--traces", metavar="URL", default="", help="OTLP/HTTP endpoint for spans (default: none)"
         )
+        for key in _STACK_KEYS:
+            subparser.add_argument(f"--{key}", help=f"the stack key {key} (default: the stack file's value)")
     run.add_argument(
         "--fresh", action="store_true", help="delete the functions of earlier sessions before starting"
     )
@@ -38,7 +42,9 @@ def main() -> int:
 
     from aiohttp import ClientConnectorError
 
+    from components.settings import SettingsError
     from local import commands as commands_of
+    from local import stack_configuration
     from local.deploy import DeployFailed
 
     console = Console(soft_wrap=not sys.stdout.isatty())
@@ -46,12 +52,18 @@ def main() -> int:
     try:
         if arguments.command == "deploy":
             return asyncio.run(commands_of.deploy(console, arguments.folder, work))
+        overrides = {key: value for key in _STACK_KEYS if (value := getattr(arguments, key))}
         if arguments.command == "demo":
-            return asyncio.run(commands_of.demo(console, work, arguments.traces))
+            return asyncio.run(commands_of.demo(console, work, arguments.traces, overrides=overrides))
         with advertise(work, state_folder(os.environ)):
-            return asyncio.run(commands_of.run(console, work, arguments.traces, fresh=arguments.fresh))
+            return asyncio.run(
+                commands_of.run(console, work, arguments.traces, fresh=arguments.fresh, overrides=overrides)
+            )
     except DeployFailed as error:
         commands_of.print_failure(console, "failed", error)
+        return 1
+    except SettingsError as error:
+        commands_of.print_failure(console, "failed", f"{error}\nthe stack file is {stack_configuration.FILE}")
         return 1
     except ClientConnectorError:
         commands_of.print_failure(console, "failed", commands_of.NOT_RUNNING)

@@ -24,7 +24,7 @@ from kn_lambda.client import Service
 from kn_lambda.local_platforms import TOKEN
 from kn_lambda.project_files import list_files
 from kn_lambda.settings import Settings
-from local import stack
+from local import stack_configuration
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 
 TENANT = "demo"
@@ -165,11 +165,9 @@ class Client:
 
 def source_prefix(parser_id: str) -> str:
     """Return the folder from which the platform builds a function of the default tenant."""
-    return (
-        naming.own_source_prefix(TENANT, parser_id)
-        if stack.isolates_tenants()
-        else naming.source_prefix(parser_id)
-    )
+    if stack_configuration.load().builds_shared_code:
+        return naming.source_prefix(parser_id)
+    return naming.own_source_prefix(TENANT, parser_id)
 
 
 def selector(third_party_id: str, parser_id: str) -> str:

@@ -8,7 +8,7 @@ import shlex
 import shutil
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import aiohttp
@@ -18,7 +18,7 @@ from rich.text import Text
 from automation.source.languages import detect
 from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
-from local import events_example, stack, start_message
+from local import events_example, stack_configuration, start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError
 from local.deploy import DeployFailed, Deployment, Example
@@ -53,11 +53,17 @@ def load_examples(console: Console) -> list[Example]:
     ]
 
 
-async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
+async def demo(
+    console: Console, work: Path = WORK, traces: str = "", *, overrides: Mapping[str, str] | None = None
+) -> int:
     """Deploy, invoke and delete every example once. Return 0 only if every result is correct."""
     started_at = time.monotonic()
-    settings = tracing_environment(traces)
-    session = Session(data=work / "demo", cache=work / "cache", service_environment=settings)
+    session = Session(
+        data=work / "demo",
+        cache=work / "cache",
+        service_environment=tracing_environment(traces),
+        configuration=stack_configuration.load(overrides),
+    )
     failed: list[str] | None = None
     try:
         console.print("Knative Lambda demo: deploys the example functions, invokes them and deletes them.")
@@ -67,7 +73,9 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
         _report(deployments, console)
         failed = [d.timeline.failure for d in deployments if d.timeline.failure]
         console.print()
-        if not await events_example.run(session.data, console):
+        if not session.configuration.builds_shared_code:
+            console.print(literal_text(f"skipped {events_example.SCRIPT}: this stack does not read global/"))
+        elif not await events_example.run(session.data, console):
             failed.append(events_example.SCRIPT)
         console.print()
         if failed:
@@ -85,18 +93,27 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
             shutil.rmtree(session.data, ignore_errors=True)
 
 
-async def run(console: Console, work: Path = WORK, traces: str = "", *, fresh: bool = False) -> int:
+async def run(
+    console: Console,
+    work: Path = WORK,
+    traces: str = "",
+    *,
+    fresh: bool = False,
+    overrides: Mapping[str, str] | None = None,
+) -> int:
     """Start everything, deploy the examples, print the next steps, and run until Ctrl-C.
 
-    `fresh` deletes the functions of earlier runs first.
+    `fresh` deletes the functions of earlier runs first. `overrides` take precedence over the stack file.
     """
+    configuration = stack_configuration.load(overrides)
     session = Session(
         data=work / "run",
         cache=work / "cache",
         ports=FIXED_PORTS,
         dead_letter_api=True,
-        service_environment=interactive_environment() | tracing_environment(traces),
+        service_environment=interactive_environment(configuration.settings) | tracing_environment(traces),
         announce=_register_platform,
+        configuration=configuration,
     )
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -160,7 +177,7 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
 
 async def _welcome(session: Session, addresses: Addresses, console: Console) -> None:
     """Print the addresses and next steps, and deploy new and changed examples."""
-    _print_addresses(addresses, console)
+    _print_addresses(addresses, console, is_isolated=session.configuration.settings.tenants.isolation)
     try:
         async with Client(addresses, session.token) as client:
             await EventRecorder.remove_stale_triggers(client)
@@ -236,6 +253,9 @@ async def _start(session: Session, console: Console, *, fresh: bool) -> Addresse
             f"  {duration(time.monotonic() - started_at):>8}  starting the {component} …", highlight=False
         )
 
+    for key in session.configuration.ignored_keys:
+        warning = f"warning: the local platform ignores {key}; remove it from {stack_configuration.FILE}"
+        console.print(literal_text(warning, "yellow"), soft_wrap=True)
     addresses = await session.start(report, fresh=fresh)
     console.print(f"  {duration(time.monotonic() - started_at):>8}  ready", highlight=False)
     return addresses
@@ -284,14 +304,14 @@ def _report(deployments: Sequence[Deployment], console: Console) -> None:
             console.print(literal_text(f"{deployment.example.parser_id} returned {result}"), soft_wrap=True)
 
 
-def _print_addresses(addresses: Addresses, console: Console) -> None:
+def _print_addresses(addresses: Addresses, console: Console, *, is_isolated: bool) -> None:
     console.print(
         "\n[bold]The local platform is running.[/bold] Its addresses are reachable only from this machine:",
         highlight=False,
     )
     for name, value in start_message.labeled_addresses(addresses).items():
         console.print(literal_text(f"  {name:<20} {value}"), soft_wrap=True)
-    if stack.isolates_tenants():
+    if is_isolated:
         console.print(literal_text(f"\n{start_message.ISOLATION_NOTICE}", "yellow"))
     console.print(
         f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH_COMMAND}` starts without "

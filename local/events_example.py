@@ -10,7 +10,6 @@ from typing import Final
 from rich.console import Console
 
 from kn_lambda.child_processes import with_parent_death_signal
-from local import stack
 from local.processes import ROOT
 from local.progress import literal_text
 
@@ -19,9 +18,6 @@ SCRIPT: Final = "examples/events/deploy.py"
 
 async def run(data: Path, console: Console) -> bool:
     """Run the example against the platform in a data folder, and return False if it fails."""
-    if stack.isolates_tenants():
-        console.print(literal_text(f"skipped {SCRIPT}: with tenantIsolation, builds do not read global/"))
-        return True
     console.print(literal_text(f"{SCRIPT} deploys a parser with only S3 and CloudEvents:"))
     # The user's AWS profile must not affect the local storage.
     variables = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kn_lambda.errors import CommandError
 from kn_lambda.project_files import list_files
-from local.client import TENANT, Client
+from local.client import TENANT, Client, source_prefix
 from local.emulator.addresses import SOURCE_BUCKET
 
 
@@ -94,7 +94,7 @@ class ExampleTracker:
         function = await self._client.function(TENANT, name)
         if not function.get("revision") and function.get("phase") != "building":
             return None
-        code = self._client.addresses.buckets / SOURCE_BUCKET / "global" / "parser" / name
+        code = self._client.addresses.buckets / SOURCE_BUCKET / source_prefix(name)
         return DeployedExample(digest(_stored_files(code)), str(function["revision"] or ""))
 
     def _record(self, name: str, deployed: DeployedExample) -> None:

@@ -26,7 +26,7 @@ from kn_lambda import restoration
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.client import Service
 from kn_lambda.settings import Settings
-from local import stack, unused_images
+from local import stack, stack_configuration, unused_images
 from local.api_tokens import admin_token, tokens_file
 from local.emulator.addresses import OBJECTS, Addresses
 from local.emulator.log_files import shorten
@@ -67,6 +67,7 @@ class Session:
     """Whether the dead letter API is started."""
     announce: Callable[[Addresses], None] = lambda addresses: None
     """Called with the addresses before other programs can find them in the data folder."""
+    configuration: stack_configuration.StackConfiguration = field(default_factory=stack_configuration.load)
     addresses: Addresses | None = None
     token: str = ""
     _children: dict[str, asyncio.subprocess.Process] = field(default_factory=dict)
@@ -189,7 +190,7 @@ class Session:
 
         assert self.addresses is not None
         try:
-            await asyncio.to_thread(stack.up, self.addresses, lost=lost)
+            await asyncio.to_thread(stack.up, self.addresses, self.configuration, lost=lost)
         except EngineError as error:
             raise StartFailed(
                 f"{error}\nif you delete {self.data / OBJECTS}, the next start recreates all objects of "
@@ -211,7 +212,8 @@ class Session:
         self, port: int, name: str = SERVICE, settings: Mapping[str, str] | None = None
     ) -> None:
         assert self.addresses is not None
-        variables = service_environment(self.addresses, port) | dict(self.service_environment)
+        variables = service_environment(self.addresses, port, self.configuration.settings)
+        variables |= self.service_environment
         await self._spawn(name, ["service"], variables | dict(settings or {}))
         async with aiohttp.ClientSession() as http:
             await self._wait_for(name, lambda: _responds_ok(http, f"http://127.0.0.1:{port}/readyz"))

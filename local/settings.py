@@ -4,22 +4,20 @@ import json
 import os
 from pathlib import Path
 
-from components.engines import ENGINE_VARIABLE
 from components.event_paths import START_EVENTS_PATH
 from components.manifests.amqp_variables import AmqpProgramVariables, FolderSettings
 from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.knative import CALLER_ADDRESS_HEADER
 from components.manifests.server_variables import HttpVariables
+from components.settings import PlatformSettings
 from components.settings.approval_rules import GateSettings
 from components.settings.builds import BuildSettings
 from components.settings.delivery import DeliverySettings
 from components.settings.functions import FunctionSettings
 from components.settings.registry import RegistrySettings
-from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
-from components.settings.tenants import TenantSettings
 from kn_common.variables import to_variables, variable_name
-from local import stack, start_message
+from local import stack, stack_configuration, start_message
 from local.api_tokens import write_token_list
 from local.client import TENANT
 from local.emulator import installed_languages
@@ -38,9 +36,16 @@ from local.emulator.addresses import (
 )
 
 
-def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
-    """Return the control plane's environment variables, independent of the user's environment."""
+def service_environment(
+    addresses: Addresses, port: int, settings: PlatformSettings | None = None
+) -> dict[str, str]:
+    """Return the control plane's environment variables, independent of the user's environment.
+
+    They come from the stack's settings, as in a cluster. Only what the emulator provides is replaced.
+    """
+    variables = (settings or stack_configuration.load().settings).variables()
     return _inherited_variables() | {
+        **{name: value for name, value in variables.items() if value},
         "MALLOC_ARENA_MAX": "2",  # Same value as in the image. See Dockerfile.
         **to_variables(
             HttpVariables, host="127.0.0.1", port=port, api_tokens_file=str(write_token_list(addresses))
@@ -71,35 +76,12 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         **to_variables(BuildSettings, executor_image=KANIKO_IMAGE, python_image=PYTHON_IMAGE),
         **installed_languages.service_environment(),
         **to_variables(RegistrySettings, insecure=True),
-        **to_variables(DeliverySettings, broker_uri=addresses.broker, emits="lifecycle,alerts,audit"),
+        **to_variables(DeliverySettings, broker_uri=addresses.broker),
         **to_variables(FunctionSettings, domain="localhost", client_address_header=CALLER_ADDRESS_HEADER),
-        **to_variables(ServiceSettings, console=True),
-        **_stack_variables(),
     }
 
 
-def _stack_variables() -> dict[str, str]:
-    """Return the variables for the keys of the local stack that the control plane gets."""
-    return {
-        ENGINE_VARIABLE: stack.setting("engine"),
-        **to_variables(BuildSettings, packages_secret=stack.setting("buildPackagesSecret")),
-        **to_variables(ServiceSettings, deploy_manages_tokens=stack.setting("serviceDeployManagesTokens")),
-        **to_variables(
-            FunctionSettings,
-            loop_detection=stack.setting("functionLoopDetection"),
-            shared_sources=stack.setting("functionSharedSources"),
-        ),
-        **to_variables(
-            TenantSettings,
-            isolation=stack.setting("tenantIsolation"),
-            quotas=stack.setting("tenantQuotas"),
-            usage_days=stack.setting("tenantUsageDays"),
-            placement=stack.setting("tenantPlacement"),
-        ),
-    }
-
-
-def interactive_environment() -> dict[str, str]:
+def interactive_environment(settings: PlatformSettings) -> dict[str, str]:
     """Return the variables for interactive use: copyable commands and a sample approval gate."""
     gate = {
         "name": start_message.GATED_EXAMPLE,
@@ -107,7 +89,7 @@ def interactive_environment() -> dict[str, str]:
     }
     return {
         **to_variables(HttpVariables, console_program=start_message.command()),
-        **to_variables(GateSettings, rules=stack.setting("gateRules") or json.dumps([gate])),
+        **to_variables(GateSettings, rules=settings.gates.rules or json.dumps([gate])),
     }
 
 

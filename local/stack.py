@@ -11,9 +11,6 @@ import runpy
 import threading
 import urllib.request
 from pathlib import Path
-from typing import Any
-
-import yaml
 
 from local.emulator.addresses import (
     ACCESS_KEY,
@@ -23,9 +20,9 @@ from local.emulator.addresses import (
     SECRET_KEY,
     Addresses,
 )
+from local.stack_configuration import PROJECT, StackConfiguration
 
 ROOT = Path(__file__).resolve().parent.parent
-PROJECT = "knative-lambda"
 PASSPHRASE = "local"  # noqa: S105 - protects nothing: the state of an emulator, on its own disk
 SERVICE_ACCOUNT = "knative-lambda-builder"
 _TOKEN_SECONDS = 7 * 24 * 3600
@@ -56,7 +53,7 @@ def rewrite_kubeconfig_paths(data: Path) -> None:
             staging.replace(state)
 
 
-def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
+def up(addresses: Addresses, configuration: StackConfiguration, *, lost: bool = False) -> dict[str, int]:
     """Create or update the environment's stack, and return the counts, such as {"create": 24}.
 
     `lost` means that the API server has none of the objects in the state. This also writes the control
@@ -82,7 +79,7 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
             result = engine.up(
                 stack,
                 _program,
-                config=_read_stack_config() | _loopback_config(addresses),
+                config={**configuration.values, **_loopback_config(addresses)},
                 secret_config={f"{PROJECT}:storageSecretAccessKey": SECRET_KEY},
             )
     finally:
@@ -91,26 +88,8 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
     return result.changes
 
 
-def setting(key: str) -> str:
-    """Return a value from the stack file, or "" if the control plane's default applies."""
-    return _read_stack_config().get(f"{PROJECT}:{key}", "")
-
-
-def isolates_tenants() -> bool:
-    """Return whether the stack file sets `tenantIsolation`."""
-    return setting("tenantIsolation").lower() == "true"
-
-
 def _program() -> None:
     runpy.run_path(str(ROOT / "__main__.py"))["main"]()
-
-
-def _read_stack_config() -> dict[str, str]:
-    values: dict[str, Any] = yaml.safe_load((ROOT / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml").read_text())
-    # As in Pulumi, a program gets objects, lists, numbers and booleans as JSON.
-    return {
-        key: value if isinstance(value, str) else json.dumps(value) for key, value in values["config"].items()
-    }
 
 
 def _loopback_config(addresses: Addresses) -> dict[str, str]:

@@ -63,7 +63,6 @@ def test_service_inherits_only_required_variables(here, monkeypatch):
     monkeypatch.setenv("AWS_PROFILE", "production")
     variables = service_environment(here, 80)
     assert ("AWS_PROFILE" in variables, "PATH" in variables, variables["PORT"]) == (False, True, "80")
-    assert (stack.setting("environment"), stack.setting("noSuchKey")) == ("local", "")
     assert [set(tracing_environment(url).values()) for url in ("", "http://a")] == [set(), {"http://a"}]
 
 

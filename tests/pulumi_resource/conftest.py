@@ -23,8 +23,8 @@ MAKE_RUN = """
 import json, sys
 from local import __main__, commands
 gate = {"name": "review", "when": {"functions": [f"{tenant}/gated" for tenant in ("engine", "pulumi")]}}
-variables = {**commands.interactive_environment(), "GATE_RULES": json.dumps([gate])}
-commands.interactive_environment = lambda: variables
+original = commands.interactive_environment
+commands.interactive_environment = lambda settings: original(settings) | {"GATE_RULES": json.dumps([gate])}
 commands.load_examples = lambda console: []
 sys.exit(__main__.main())
 """

@@ -6,10 +6,11 @@ import os
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
 from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
-from local import stack
+from local import events_example, stack_configuration
 from local.client import Client
 from local.deploy import Deployment, Example
 from local.event_recorder import EventRecorder
@@ -41,8 +42,8 @@ ENVELOPE = {"specversion": "1.0", "source": "network.notifi.globex"}
 
 
 @contextlib.asynccontextmanager
-async def platform(work):
-    session = Session(data=work / "run", cache=work / "cache")
+async def platform(work, **keys):
+    session = Session(data=work / "run", cache=work / "cache", configuration=stack_configuration.load(keys))
     try:
         await session.start()
         with local_platforms.advertise(work, state_folder(os.environ)):
@@ -55,6 +56,13 @@ def write_function(name, code, spec=""):
     Path(name).mkdir()
     Path(name, "parser.py").write_text(code)
     Path(name, "function.yaml").write_text(f"spec: {{{spec}}}\n")
+
+
+async def test_events_example_passes_with_the_new_defaults(tmp_path, monkeypatch):
+    isolate_home(monkeypatch, tmp_path, tmp_path)
+
+    async with platform(tmp_path, defaults="v0.4") as session:
+        assert await events_example.run(session.data, Console())
 
 
 async def test_functions_keep_running_and_reach_only_their_tenant(tmp_path, monkeypatch, capsys):
@@ -72,8 +80,8 @@ async def test_functions_keep_running_and_reach_only_their_tenant(tmp_path, monk
     async def uses_publishing_endpoint():
         return (await send(id="probe", type="nobody.subscribes"))["url"].endswith("/publish/acme/sender")
 
-    config = stack._read_stack_config() | {"knative-lambda:tenantIsolation": "true"}
-    monkeypatch.setattr(stack, "_read_stack_config", lambda: config)
+    config = stack_configuration._read_file() | {"tenantIsolation": "true"}
+    monkeypatch.setattr(stack_configuration, "_read_file", lambda: config)
     async with platform(tmp_path) as session, Client(session.addresses, session.token) as client:
         await eventually_async(uses_publishing_endpoint)
 

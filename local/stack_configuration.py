@@ -1,0 +1,80 @@
+"""The configuration of the local stack, from which both the program and the control plane are set up."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import yaml
+
+from components import naming
+from components.settings import KEYS, PlatformSettings, SettingsError
+from local.emulator.addresses import ENVIRONMENT
+
+PROJECT: Final = "knative-lambda"
+FILE = Path(__file__).resolve().parent.parent / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml"
+
+_LOCAL_DEFAULTS: Final = {"environment": ENVIRONMENT, "serviceConsole": "true", "driftChecksPerMinute": "0"}
+_EMULATED_GROUPS: Final = {"registry", "scan", "storage"}
+_EMULATED_KEYS: Final = {
+    *("buildExecutorImage", "buildPythonImage", "buildNodejsImage", "buildGoImage", "buildGoRunImage"),
+    *("buildImageMirror", "buildReuse", "brokerUri", "serviceSignedPaths"),
+    *("functionArchitecture", "functionClientAddressHeader", "functionDomain"),
+}
+"""Keys of the control plane for something that the emulator replaces or lacks."""
+_INDIRECT_KEYS: Final = {
+    *("defaults", "eventingDelivery", "eventingSwitch", "buildMaxFileMib", "buildMaxTotalMib"),
+    *("serviceLogLevel", "serviceSourceRate", "serviceSourceBurst"),
+}
+"""Keys that apply although they declare no variable of the control plane."""
+
+
+@dataclass(frozen=True)
+class StackConfiguration:
+    """The stack file, with the values of the command line."""
+
+    values: Mapping[str, str]
+    """The program's configuration, by full key."""
+    settings: PlatformSettings
+    ignored_keys: tuple[str, ...]
+    """Keys that are set, but cannot work on the local platform."""
+
+    @property
+    def builds_shared_code(self) -> bool:
+        """Whether an operator's `build.start` finds code in `global/`."""
+        is_restricted = self.settings.tenants.isolation or self.settings.builds.source_place == naming.OWN
+        return self.settings.has_source_fallback or not is_restricted
+
+
+def load(overrides: Mapping[str, str] | None = None) -> StackConfiguration:
+    """Read the stack file. `overrides` has keys without the project's prefix. Raises SettingsError."""
+    texts = _LOCAL_DEFAULTS | _read_file() | dict(overrides or {})
+    ignored = tuple(key for key, text in texts.items() if _is_ignored(key, text))
+    texts = _LOCAL_DEFAULTS | {key: text for key, text in texts.items() if key not in ignored}
+    return StackConfiguration(
+        values={key if ":" in key else f"{PROJECT}:{key}": text for key, text in texts.items()},
+        settings=PlatformSettings.parse({key: text for key, text in texts.items() if ":" not in key}),
+        ignored_keys=ignored,
+    )
+
+
+def _is_ignored(name: str, text: str) -> bool:
+    key = KEYS.get(name)
+    if key is None or name in _INDIRECT_KEYS or text == _LOCAL_DEFAULTS.get(name):
+        return False
+    return not key.setting.variable or key.group in _EMULATED_GROUPS or name in _EMULATED_KEYS
+
+
+def _read_file() -> dict[str, str]:
+    try:
+        document = yaml.safe_load(FILE.read_text())
+    except (OSError, yaml.YAMLError) as error:
+        raise SettingsError([f"cannot read {FILE}: {error}"]) from error
+    if not (isinstance(document, dict) and isinstance(document.get("config"), dict)):
+        raise SettingsError([f"{FILE} has no mapping `config`; put the keys below `config:`"])
+    # As in Pulumi, a program gets objects, lists, numbers and booleans as JSON.
+    return {
+        str(key).removeprefix(f"{PROJECT}:"): value if isinstance(value, str) else json.dumps(value)
+        for key, value in document["config"].items()
+    }
