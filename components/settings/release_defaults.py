@@ -10,16 +10,20 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 TENANT_QUOTAS: Final = {
-    "functions": 15,
-    "instances": 150,
-    "cpuMillicores": 16_000,
-    "memoryMib": 24_576,
+    "functions": 40,
+    "instances": 500,
+    "cpuMillicores": 52_000,
+    "memoryMib": 69_632,
     "storageMib": 4096,
     "stages": 10,
-    "secrets": 30,
+    "secrets": 60,
     "eventsPerSecond": 200,
 }
-"""Room for 15 functions and one Job with the default settings. Storage is 40% of the in-cluster volume."""
+"""Room for 15 functions in production and in staging, and for 10 in previews.
+
+Instances, CPU and memory fit 50 default functions and a Job, so that `functions` is the first limit that a
+tenant meets. Storage is 40% of the in-cluster volume.
+"""
 
 RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
     "v0.4": {

@@ -12,6 +12,7 @@ from automation.events.model import FunctionId
 from automation.invocations.job_results import JobRunWatcher
 from automation.metering.lifetimes import PodLifetimes
 from components.manifests import invocation_records
+from components.settings.environment_defaults import CAPACITIES
 from components.settings.functions import FunctionSettings
 from components.settings.release_defaults import TENANT_QUOTAS
 from components.settings.tenants import TenantSettings
@@ -154,9 +155,18 @@ async def test_build_contexts_and_the_code_of_revisions_count(limited):
     world.start()
 
 
-async def test_defaults_of_a_new_stack_fit_default_functions_and_a_job(limited):
+async def test_default_quotas_fit_an_application_in_production_and_staging(limited):
     world = limited(**TENANT_QUOTAS)
-    await deploy_all(world, *(f"acme/app{number}" for number in range(14)))
+    for tenant, count in (("acme..staging", 15), ("acme", 15), ("acme..pr-1", 10)):
+        await deploy_all(world, *(f"{tenant}/app{number}" for number in range(count)))
+
+    assert await used(world, "functions") == TENANT_QUOTAS["functions"] <= CAPACITIES["stg"].functions
+    assert TENANT_QUOTAS["secrets"] > TENANT_QUOTAS["functions"] + TENANT_QUOTAS["stages"]
+
+
+async def test_raising_only_the_function_quota_allows_more_functions_and_a_job(limited):
+    world = limited(**TENANT_QUOTAS | {"functions": 50})
+    await deploy_all(world, *(f"acme/app{number}" for number in range(49)))
     await deploy_all(world, "acme/app", jobs={})
     await start_job(world, "acme/app", "1")
     assert admit_jobs(world) == ["acme"]
