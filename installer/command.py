@@ -1,6 +1,6 @@
 """`env up`: installs or upgrades an environment, and tests it.
 
-A stack that this command has not created gets the engine's `up`, unchanged.
+A stack that this command has not created gets the engine's `up`. In both cases, `--config` encrypts secrets.
 """
 
 import argparse
@@ -14,13 +14,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from components.settings import token_rules
+from components.settings import KEYS, token_rules
 from components.settings.installation import ENV_UP
 from doctor.cluster import Cluster
 from doctor.stack import Stack
 from engine.cli import arguments, config_values, providers, terminal
 from engine.cli.backend import named_backend
-from engine.cli.config_commands import store
+from engine.cli.config_commands import assign
 from engine.cli.exit_codes import CliError, Exit, usage_error
 from engine.cli.main import command_name, report_error
 from engine.cli.main import main as run_engine
@@ -45,6 +45,7 @@ _MARK: Final = f"{_PREFIX}installer"
 _CONTEXT: Final = "kubernetes:context"
 _HOST: Final = f"{_PREFIX}serviceHost"
 _TOKENS: Final = f"{_PREFIX}serviceApiTokens"
+_SECRET_KEYS: Final = {f"{_PREFIX}{name}" for name, key in KEYS.items() if key.is_secret}
 
 
 def main(argv: Sequence[str]) -> int:
@@ -181,7 +182,7 @@ class _Installation:
         if used := [f"--{name.replace('_', '-')}" for name, value in vars(self._own).items() if value]:
             raise usage_error(f"{used[0]} cannot be used, because {reason}; remove the flag")
         env = {**os.environ, **find_passphrase_variable(self._folder, os.environ)}
-        return run_engine(["up", *argv], env=env)
+        return run_engine(["up", *argv], env=env, secret_keys=_SECRET_KEYS)
 
     def _create_stack(self) -> None:
         """Write the stack's file. It is complete or absent, so that an interrupted run can be repeated."""
@@ -198,7 +199,7 @@ class _Installation:
             raise usage_error(
                 f"the backend has a stack {session.stack.name} already; choose a name with --stack"
             )
-        self._store_flags(session)
+        self._apply_flags(session)
         config = session.file.config
         if context := self._own.kube_context or kubeconfig.active_context(Stack(session).cluster()):
             config[_CONTEXT] = context  # Later runs must not follow the kubeconfig's current context.
@@ -237,12 +238,13 @@ class _Installation:
             Exit.STACK_NOT_FOUND if has_project else Exit.CONFIGURATION,
         )
 
-    def _store_flags(self, session: Session) -> None:
-        store(session, self._args.config or [], path=self._args.config_path)
+    def _apply_flags(self, session: Session) -> None:
+        assign(session, self._args.config or [], path=self._args.config_path, secret_keys=_SECRET_KEYS)
         self._args.config = []
 
     def _configure(self, session: Session) -> None:
-        self._store_flags(session)
+        self._apply_flags(session)
+        session.file.save()
         config, requested = session.file.config, self._own.kube_context
         if requested and requested != config.get(_CONTEXT):
             raise usage_error(

@@ -21,6 +21,7 @@ DEFAULTS: Final = {
     "non_interactive": False,
     "verbose": False,
     "config_file": "",
+    "secret_keys": (),  # has no flag; see `main`
 }
 """Default values of the global flags."""
 

@@ -2,7 +2,7 @@
 
 import argparse
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
 from engine.cli import config_values as values
@@ -12,11 +12,11 @@ from engine.cli.session import Session
 from engine.values.paths import ABSENT
 
 
-def store(session: Session, assignments: Iterable[str], *, path: bool) -> None:
-    """Set the values of `--config key=value` flags and save them in the stack's file."""
-    for key, text in _parse_assignments("--config", assignments):
-        _set(session, key, text, path=path)
-    session.file.save()
+def assign(session: Session, assignments: Iterable[str], *, path: bool, secret_keys: Container[str]) -> None:
+    """Set the values of `--config key=value` flags, without saving. Those of `secret_keys` are encrypted."""
+    for name, text in _parse_assignments("--config", assignments):
+        key = values.key_path(name, session.project.name)[0] if path else _key(session, name)
+        _set(session, name, text, path=path, secret=key in secret_keys)
 
 
 def list_values(session: Session, args: argparse.Namespace) -> int:

@@ -12,7 +12,7 @@ from pulumi import RunError
 
 from engine import Cancellation, Options, StackMoved, UpdateCanceled, UpdateFailed
 from engine.cli import configuration, confirmation, signals
-from engine.cli.config_commands import store
+from engine.cli.config_commands import assign
 from engine.cli.display import summary
 from engine.cli.display.rows import Board
 from engine.cli.display.tree import DisplayOptions
@@ -71,7 +71,8 @@ class Deployment:
         self._program: ProjectProgram | None = None
         self._board: Board | None = None
         stack = session.existing
-        store(session, args.config or [], path=args.config_path)
+        assign(session, args.config or [], path=args.config_path, secret_keys=args.secret_keys)
+        session.file.save()
         declared, stack_config = session.project.config, {**session.file.config, **(overrides or {})}
         self._configuration = configuration.resolve(
             stack.name, session.project.name, declared, stack_config, session.decrypt

@@ -3,7 +3,7 @@
 import argparse
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -76,10 +76,12 @@ def main(
     env: Mapping[str, str] | None = None,
     providers: Mapping[str, ProviderFactory] | None = None,
     prog: str = "",
+    secret_keys: Container[str] = (),
 ) -> int:
     """Run one command and return its exit code. `providers` are added to the built-in ones.
 
     Uses the process's standard streams. Operations change its working folder while they run.
+    `--config` encrypts the values of `secret_keys`, which have the form `project:key`.
     """
     env = os.environ if env is None else env
     console = terminal.connect(env, color="auto", non_interactive=True)
@@ -88,6 +90,7 @@ def main(
         args = arguments.parser(prog or command_name(env)).parse_args(
             argv, argparse.Namespace(**arguments.DEFAULTS)
         )
+        args.secret_keys = secret_keys
         verbose = args.verbose
         console = terminal.connect(env, color=args.color, non_interactive=args.non_interactive)
         return int(_run(args, env, console, {**registry.factories(), **(providers or {})}))

@@ -123,10 +123,12 @@ def test_api_is_published_and_withdrawn(workstation, empty_cluster):
     host, service = "lambda.example.com", f"/api/v1/namespaces/{NAMESPACE}/services/knative-lambda-api"
     mapping = f"/apis/serving.knative.dev/v1beta1/namespaces/{NAMESPACE}/domainmappings/{host}"
     keys = ("eventingDelivery=amqp", "knativeIssuer=letsencrypt", f"serviceHost={host}")
+    keys += ("servicePassphrase=very-secret",)
 
     output = workstation.up(*workstation.first_flags, *(f"--config={key}" for key in keys))
 
     assert f"--server https://{host}" in output
+    assert [*workstation.read_keys("dev")["servicePassphrase"]] == ["secure"]
     assert workstation.read_contexts()["contexts"]["dev"]["kube"]["namespace"] == NAMESPACE
     assert empty_cluster.call(mapping)["spec"]["ref"]["name"] == "knative-lambda-api"
     assert [port["targetPort"] for port in empty_cluster.call(service)["spec"]["ports"]] == [8083]

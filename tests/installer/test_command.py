@@ -7,12 +7,15 @@ import socket
 import pytest
 import yaml
 
+from components.settings.installation import ENV_UP
 from engine.cli.main import main as run_engine
 from installer import bundle, command
 from kn_lambda.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
 
 pytestmark = pytest.mark.usefixtures("fast_keys")
+
+SECRET = "storageSecretAccessKey=very-secret"
 
 
 @pytest.fixture(autouse=True)
@@ -90,13 +93,35 @@ def test_mistakes_in_an_existing_project_create_nothing(project, capsys, argumen
 @pytest.mark.parametrize("context", ["test", "mistyped"])
 def test_unusable_cluster_leaves_no_stack(home, capsys, context):
     for _ in range(2):
-        assert command.main(["--yes", f"--kube-context={context}"]) == 1
+        assert command.main(["--yes", f"--kube-context={context}", f"--config={SECRET}"]) == 1
         assert "cannot use the cluster" in capsys.readouterr().err
 
     stack = yaml.safe_load((home / "platform" / "stacks" / "Pulumi.dev.yaml").read_text())
     assert "encryptionsalt" not in stack
+    assert "very-secret" not in str(stack)
     assert "kubernetes:context" not in stack["config"]
     assert {".state/", ".passphrase"} <= set((home / "platform" / ".gitignore").read_text().split())
+
+
+def assert_secret_is_encrypted(folder, capsys):
+    assert "very-secret" not in "".join(capsys.readouterr())
+    assert not any(b"very-secret" in content for content in read_files(folder).values())
+    assert run_engine(["config", "get", "storageSecretAccessKey", "--stack=dev", f"--cwd={folder}"]) == 0
+    assert capsys.readouterr().out == "very-secret\n"
+
+
+@pytest.mark.parametrize("is_marked", [False, True])
+@pytest.mark.parametrize(
+    "flags", [["--config", SECRET], [f"-cknative-lambda:{SECRET}"], ["--config-path", "--json", "-c", SECRET]]
+)
+def test_config_flag_encrypts_secret_keys(project, capsys, flags, is_marked):
+    if is_marked:
+        assert run_engine(["config", "set", "installer", ENV_UP]) == 0
+
+    command.main(["--yes", "--config=storageAccessKeyId=public", *flags])
+
+    assert_secret_is_encrypted(project, capsys)
+    assert "storageAccessKeyId: public" in (project / "stacks" / "Pulumi.dev.yaml").read_text()
 
 
 def test_folder_with_other_files_is_not_used(home, capsys):
