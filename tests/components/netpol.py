@@ -39,20 +39,20 @@ def _passes(policies, pod, direction, peer, connection):
         ports = [(item["port"], item.get("protocol", "TCP")) for item in rule.get("ports", ())]
         peers = rule.get("to" if direction == "egress" else "from")
         is_open = "ports" not in rule or connection in ports
-        return is_open and (not peers or any(_is_peer(item, pod.namespace, peer) for item in peers))
+        return is_open and (not peers or any(is_peer(item, pod.namespace, peer) for item in peers))
 
     specs = [policy["spec"] for policy in policies if policy["metadata"]["namespace"] == pod.namespace]
     specs = [spec for spec in specs if direction.title() in spec["policyTypes"]]
-    specs = [spec for spec in specs if _selects(spec["podSelector"], pod.labels)]
+    specs = [spec for spec in specs if selects(spec["podSelector"], pod.labels)]
     return not specs or any(is_allowed_by(rule) for spec in specs for rule in spec.get(direction, ()))
 
 
-def _is_peer(item, own_namespace, peer):
+def is_peer(item, own_namespace, peer):
     if isinstance(peer, Address):
         return "ipBlock" in item and _in_block(item["ipBlock"], peer.ip)
     spaces = item.get("namespaceSelector", {"matchLabels": {NAME: own_namespace}})
-    is_there = "ipBlock" not in item and _selects(spaces, {NAME: peer.namespace})
-    return is_there and _selects(item.get("podSelector", {}), peer.labels)
+    is_there = "ipBlock" not in item and selects(spaces, {NAME: peer.namespace})
+    return is_there and selects(item.get("podSelector", {}), peer.labels)
 
 
 def _in_block(block, ip):
@@ -64,7 +64,7 @@ def _holds(network, ip):
     return ipaddress.ip_address(ip) in ipaddress.ip_network(network)
 
 
-def _selects(selector, labels):
+def selects(selector, labels):
     exact = selector.get("matchLabels", {})
     for expression in selector.get("matchExpressions", []):
         is_wanted = {"In": True, "NotIn": False}[expression["operator"]]
@@ -75,4 +75,5 @@ def _selects(selector, labels):
 
 def network_args(**values):
     usual = {"namespace": OURS, "rabbitmq_namespace": "rabbitmq-dev", "ingress_namespace": "kourier-system"}
+    usual["rabbitmq_cluster"] = "rabbitmq-cluster-dev"
     return NetworkArgs(broker_name="knative-lambda-broker-dev", **usual | values)

@@ -1,5 +1,6 @@
 """Tests that evaluate an environment's NetworkPolicies against expected connections."""
 
+import ipaddress
 import json
 
 import pytest
@@ -20,6 +21,7 @@ def broker_pod(role, broker="knative-lambda-broker-dev"):
     return Pod(OURS, {"eventing.knative.dev/broker": broker, "eventing.knative.dev/brokerRole": role})
 
 
+RABBITMQ = {"app.kubernetes.io/component": "rabbitmq", "app.kubernetes.io/name": "rabbitmq-cluster-dev"}
 PODS = {
     "function": Pod(OURS, {**function_labels("tp", "p", "function"), "serving.knative.dev/service": "f"}),
     "other function": Pod(OURS, function_labels("tp2", "p2", "function")),
@@ -37,8 +39,8 @@ PODS = {
     "cron job": Pod(OURS, function_labels("tp", "p", "schedule")),
     "eventing": Pod("knative-eventing", {"app": "eventing-controller"}),
     "dns": Pod("kube-system", {"k8s-app": "kube-dns"}),
-    "rabbitmq": Pod("rabbitmq-dev", {"app.kubernetes.io/component": "rabbitmq"}),
-    "rabbitmq of prd": Pod("rabbitmq-prd", {"app.kubernetes.io/component": "rabbitmq"}),
+    "rabbitmq": Pod("rabbitmq-dev", RABBITMQ),
+    "rabbitmq of prd": Pod("rabbitmq-prd", RABBITMQ),
     "activator": Pod("knative-serving", {"app": "activator"}),
     "autoscaler": Pod("knative-serving", {"app": "autoscaler"}),
     "gateway": Pod("kourier-system", {"app": "3scale-kourier-gateway"}),
@@ -112,7 +114,7 @@ def connected(*names, third_party="tp", component="function"):
 
 FURTHER = {
     "consumer": Pod(OURS, platform_labels("consumer")),
-    "node": Pod("rabbitmq-dev", PODS["rabbitmq"].labels | {"app.kubernetes.io/name": "rabbitmq-cluster-dev"}),
+    "node": PODS["rabbitmq"],
     "neighbour": Pod("rabbitmq-dev", {"app": "other"}),
     "operator": Pod("rabbitmq-system"),
     "database": Pod("data", {"app": "postgres"}),
@@ -269,6 +271,7 @@ def https(networks):
         (KNATIVE | TLS, "activator", "", "service 8080"),
         (KNATIVE | TLS | {"subscriber_uri": "http://service.test"}, "activator", "service 8080", ""),
         ({"mesh": MESHES["linkerd"]}, "function", "linkerd 8080", "beside linkerd 8080"),
+        ({"rabbitmq_cluster": ""}, "service", "rabbitmq 5672", "neighbour 5672"),
         ({}, "consumer", "", "service 8080"),
     ],
 )
@@ -287,6 +290,18 @@ def test_consumer_replaces_broker_dispatchers_and_sources():
     check(policy_list, closes="consumer -> flux 9292")
     check(policies(consumer=True, flux_namespace="flux"), opens="consumer -> flux 9292")
     check(policy_list, closes="cron job -> service 8080 8081 8082, aws 443, rabbitmq 5672")
+
+
+def test_internet_is_exactly_the_complement_of_private_networks():
+    rule = network_policies(network_args(**https("internet")))["functions"]["spec"]["egress"][0]
+    private = "10.0.0.0/8 100.64.0.0/10 169.254.0.0/16 172.16.0.0/12 192.168.0.0/16 fc00::/7 fe80::/10"
+    ranges = [
+        *map(ipaddress.ip_network, [*private.split(), *(peer["ipBlock"]["cidr"] for peer in rule["to"])])
+    ]
+    for everything in map(ipaddress.ip_network, ("0.0.0.0/0", "::/0")):
+        parts = [part for part in ranges if part.version == everything.version]
+        assert [*ipaddress.collapse_addresses(parts)] == [everything]
+        assert sum(part.num_addresses for part in parts) == everything.num_addresses
 
 
 def test_cidr_without_metadata_address_has_no_exceptions():
