@@ -68,6 +68,7 @@ class S3Client:
         """`write_options` are botocore's options for writes. Without `plain`, obstore is not used."""
         self.client = client
         """botocore's client, for all other requests."""
+        client.meta.events.register("before-parameter-build.s3.GetObject", _use_regional_endpoint)
         self._system = system
         self._session = session
         self._connect = timedelta(seconds=connect)
@@ -310,6 +311,14 @@ class S3Client:
             },
             retry_config={"max_retries": 0},
         )
+
+
+def _use_regional_endpoint(context: dict[str, Any], **_: Any) -> None:
+    """Presign for the endpoint of ordinary requests. The global one fails for new buckets and regions.
+
+    The addressing style `virtual` does that too, but breaks endpoints that come from AWS_ENDPOINT_URL.
+    """
+    context["use_global_endpoint"] = False
 
 
 @functools.cache

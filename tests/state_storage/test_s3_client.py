@@ -307,3 +307,26 @@ def test_uses_botocore_only_when_required(s3_url: str, option: str, sent: list[s
 
     assert requests.made == sent
     assert backend.list("folder") == ["a"]
+
+
+@pytest.mark.parametrize(
+    ("bucket", "variables", "endpoint"),
+    [
+        ("code", {}, "https://code.s3.eu-south-2.amazonaws.com"),
+        ("my.code", {}, "https://s3.eu-south-2.amazonaws.com/my.code"),
+        (
+            "code",
+            {"AWS_USE_DUALSTACK_ENDPOINT": "true"},
+            "https://code.s3.dualstack.eu-south-2.amazonaws.com",
+        ),
+        ("code", {"AWS_ENDPOINT_URL": "http://localhost:1"}, "http://localhost:1/code"),
+    ],
+)
+def test_uses_the_regional_endpoint(bucket, variables, endpoint, monkeypatch):
+    """The URL is only computed."""
+    for name in ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"):
+        monkeypatch.delenv(name, raising=False)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    client = create_client(s3_settings("", storage=StorageSettings(region="eu-south-2")))
+    assert client._open_store(bucket).config["endpoint_url_s3"] == endpoint
