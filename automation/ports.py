@@ -372,6 +372,9 @@ class ImageRegistry:
     about its images.
     """
 
+    needs_digests = False
+    """Whether Knative cannot resolve this registry's tags, so that the control plane must."""
+
     def is_tag_taken(self, image: str) -> bool:
         """Return whether this tag is immutable and in use. False if tags are mutable or that is unknown."""
         return False

@@ -21,8 +21,11 @@ class RepositoryArgs:
     """Whether image tags are immutable."""
     expire_days: int
     """Days after the push until images are deleted. 0 disables expiration."""
-    untagged_days: int = 1
-    """Days after the push until untagged images are deleted."""
+    untagged_days: int = 0
+    """Days after the push until untagged images are deleted. 0 keeps them.
+
+    Pods refer to images by digest, so an image whose tag has moved may still be in use.
+    """
     kms_key_arn: str = ""
     """KMS key that encrypts the layers. If empty, ECR's default key is used.
 
@@ -33,7 +36,7 @@ class RepositoryArgs:
 
 
 class Repository(BaseComponent):
-    """An ECR repository that scans pushed images and deletes old ones."""
+    """An ECR repository that scans pushed images, and optionally deletes old ones."""
 
     repository: pulumi.Output[str]
     """Repository name, known after the repository is created."""
@@ -54,13 +57,14 @@ class Repository(BaseComponent):
             force_delete=args.force_delete,
             opts=self._child(),
         )
-        ecr.LifecyclePolicy(
-            f"{name}-lifecycle",
-            repository=repository.name,
-            region=args.region,
-            policy=json.dumps(manifests.expiry(args.expire_days, args.untagged_days)),
-            opts=self._child(),
-        )
+        if args.expire_days or args.untagged_days:
+            ecr.LifecyclePolicy(
+                f"{name}-lifecycle",
+                repository=repository.name,
+                region=args.region,
+                policy=json.dumps(manifests.expiry(args.expire_days, args.untagged_days)),
+                opts=self._child(),
+            )
         self._finish(repository=repository.name, url=repository.repository_url, arn=repository.arn)
 
 

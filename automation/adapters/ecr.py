@@ -37,7 +37,6 @@ _LOG: Final = logging.getLogger(__name__)
 EXISTENCE_CACHE_SECONDS: Final = 600.0
 """How long a repository that was found is assumed to exist."""
 
-UNTAGGED_DAYS: Final = 1
 _ACCESS_DENIED_CODES: Final = frozenset({"AccessDeniedException", "AccessDenied"})
 _DENIED: Final[dict[str, Any]] = {}
 """Sentinel that replaces the response if read permission is denied."""
@@ -51,7 +50,9 @@ def create(settings: AutomationSettings) -> ImageRegistry:
 
 
 class Ecr(ImageRegistry):
-    """An ImageRegistry for the function and layer cache repositories in one AWS account and region."""
+    """An ImageRegistry for the repositories of one AWS account and region."""
+
+    needs_digests = True  # Knative's controller has no IAM role.
 
     def __init__(self, settings: AutomationSettings, cloud: Cloud) -> None:
         self._settings = settings
@@ -68,18 +69,18 @@ class Ecr(ImageRegistry):
         """
         if not self._settings.registry_options.immutable:
             return False
-        return bool(self._describe_image({"imageTag": ImageName.parse(image).tag}))
+        return bool(self._describe_image(self._settings.repository, {"imageTag": ImageName.parse(image).tag}))
 
     def find(self, image: str) -> PushedImage | None:
-        """See ImageRegistry. Returns None without read permission, and for other repositories.
+        """See ImageRegistry. Returns None without read permission, and for images of other registries.
 
         Builds on the local platform do not push images.
         """
         host, repository, tag, digest = ImageName.parse(image)
-        is_function_repository = (host, repository) == (self._settings.registry, self._settings.repository)
-        if self._settings.environment == "local" or not is_function_repository:
+        if self._settings.environment == "local" or host != self._settings.registry:
             return None
-        response = self._describe_image({"imageDigest": digest} if digest else {"imageTag": tag or "latest"})
+        image_id = {"imageDigest": digest} if digest else {"imageTag": tag or "latest"}
+        response = self._describe_image(repository, image_id)
         if response is _DENIED:
             return None
         (detail,) = response["imageDetails"] if response else ({},)
@@ -110,15 +111,15 @@ class Ecr(ImageRegistry):
         if self._cached_client is not None:
             self._cached_client.close()
 
-    def _describe_image(self, image: dict[str, str]) -> dict[str, Any] | None:
+    def _describe_image(self, repository: str, image: dict[str, str]) -> dict[str, Any] | None:
         """Return ECR's details of an image, None if it is missing, or _DENIED without permission."""
-        repository = self._settings.repository
         return self._request(
             f"{repository} {next(iter(image.values()))}",
             lambda: self._client.describe_images(
                 registryId=self._account, repositoryName=repository, imageIds=[image]
             ),
-            {"ImageNotFoundException", "RepositoryNotFoundException"},
+            # ECR allows fewer names than an image reference does.
+            {"ImageNotFoundException", "RepositoryNotFoundException", "InvalidParameterException"},
         )
 
     def _ensure_repository(self, name: str, immutable: bool, expire_days: int) -> None:
@@ -137,13 +138,14 @@ class Ecr(ImageRegistry):
                 "ecr:CreateRepository",
                 lambda: self._client.create_repository(**owner, **repository_settings),
             )
-            policy = json.dumps(manifests.expiry(expire_days, UNTAGGED_DAYS))
-            repository_id = {**owner, "repositoryName": name}
-            self._request_with_permission(
-                name,
-                "ecr:PutLifecyclePolicy",
-                lambda: self._client.put_lifecycle_policy(**repository_id, lifecyclePolicyText=policy),
-            )
+            if expire_days:
+                policy = json.dumps(manifests.expiry(expire_days))
+                repository_id = {**owner, "repositoryName": name}
+                self._request_with_permission(
+                    name,
+                    "ecr:PutLifecyclePolicy",
+                    lambda: self._client.put_lifecycle_policy(**repository_id, lifecyclePolicyText=policy),
+                )
             _LOG.info("created repository", extra={"kl_repository": name})
         self._existing_repositories.put(name, True)
 
@@ -191,7 +193,10 @@ class Ecr(ImageRegistry):
         with self._lock:
             if self._cached_client is None:
                 config = Config(
-                    connect_timeout=2, read_timeout=10, retries={"mode": "standard", "max_attempts": 3}
+                    connect_timeout=2,
+                    read_timeout=10,
+                    retries={"mode": "standard", "max_attempts": 3},
+                    parameter_validation=False,
                 )
                 self._cached_client = self._create_session().create_client("ecr", config=config)
             return self._cached_client

@@ -326,7 +326,7 @@ def _enrich_request(
         event = _with_pod_events(event, deps.builds)
     if isinstance(event, FunctionRollback):
         event = _rebuild_if_image_missing(event, state, deps.images)
-    if deps.gates.rules_for(state.function):
+    if deps.images.needs_digests or deps.gates.rules_for(state.function):
         event = _pin_image_digest(event, deps.images)
     if isinstance(event, BuildComplete):
         state, event = _verify_build_result(state, event, deps.images, settings)
@@ -417,7 +417,7 @@ def _image_is_missing(image: str, images: ImageRegistry) -> bool:
 
 
 def _pin_image_digest(event: FunctionEvent, images: ImageRegistry) -> FunctionEvent:
-    """Resolve the image tag to a digest if possible, so that an approval covers exactly one image."""
+    """Resolve the image tag to a digest if possible. An approval then covers exactly one image."""
 
     def digest_of(image: str) -> str:
         pushed = images.find(image)

@@ -3,13 +3,13 @@
 from components.manifests.metadata import Manifest
 
 
-def expiry(days: int, untagged_days: int) -> Manifest:
-    """Return an ECR lifecycle policy that expires tagged and untagged images.
+def expiry(days: int, untagged_days: int = 0) -> Manifest:
+    """Return an ECR lifecycle policy that expires all images after `days`, and untagged ones sooner.
 
-    Tagged images never expire if `days` is 0. Days are counted from the push. The rule that matches any image
-    must have the lowest priority (ECR, "Lifecycle policies").
+    Days are counted from the push, and 0 omits a rule. ECR rejects a policy without rules. The rule that
+    matches any image must have the lowest priority (ECR, "Lifecycle policies").
     """
-    ages = [("untagged images", "untagged", untagged_days)]
+    ages = [("untagged images", "untagged", untagged_days)] if untagged_days else []
     ages += [(f"images older than {days} days", "any", days)] if days else []
     rules = []
     for priority, (description, tags, age) in enumerate(ages, 1):

@@ -15,6 +15,12 @@ from components.manifests.metadata import Manifest
 AUDIENCE: Final = "sts.amazonaws.com"
 """Audience of the tokens that EKS mounts into pods."""
 
+ROLE_ANNOTATION: Final = "eks.amazonaws.com/role-arn"
+"""ServiceAccount annotation with the role that EKS injects into new pods."""
+
+SKIP_CONTAINERS: Final = "eks.amazonaws.com/skip-containers"
+"""Pod annotation with the containers that do not get the role."""
+
 CONTEXT_KEYS: Final = "build-context/*"
 """Keys of build contexts, see `naming.context_folder`."""
 
@@ -128,7 +134,9 @@ def service_policy(places: Places) -> Manifest:
             *(_arns(cloud, repositories.service) if places.builds_service_image else []),
         ]
         statements += [
-            _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], managed),
+            # Prebuilt images can be in any repository. This action reveals no image's content.
+            _allow("ResolveTags", ["ecr:DescribeImages"], _arns(cloud, "*")),
+            _allow("FindRepositories", ["ecr:DescribeRepositories"], managed),
             _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], managed),
             *_allow_key_via(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
             _allow("ReadImageCommands", _PULL, functions),

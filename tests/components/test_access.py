@@ -47,9 +47,12 @@ IN_S3 = {
     "build": s3("GetObject", "contexts/build-context/*"),
     "gitops": set(),
 }
-MAKE = "DescribeImages DescribeRepositories CreateRepository PutLifecyclePolicy"
+MAKE = "DescribeRepositories CreateRepository PutLifecyclePolicy"
 IN_ECR = {
-    "service": ecr(MAKE, "functions functions/* cache") | ecr(PULL, "functions functions/*") | LOG_IN,
+    "service": ecr(MAKE, "functions functions/* cache")
+    | ecr("DescribeImages", "*")
+    | ecr(PULL, "functions functions/*")
+    | LOG_IN,
     "build": ecr(PUSH, "functions functions/* cache") | LOG_IN,
     "gitops": ecr("BatchGetImage ListImages", "functions service") | LOG_IN,
 }

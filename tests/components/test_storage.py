@@ -4,6 +4,7 @@ import pytest
 
 from components.bucket import Bucket, BucketArgs
 from components.manifests.aws_regions import Cloud
+from components.repository import Repository, RepositoryArgs
 from tests.components.examples import ACCOUNT, ECR, ELSEWHERE, KEY, UPSTREAM_SECRET
 from tests.components.manifest_assertions import at, that
 from tests.components.pulumi_mocks import declare, environment, environment_with
@@ -91,29 +92,40 @@ def test_production_protects_source_and_state(name, emptied, protected):
 
 
 @pytest.mark.parametrize(
-    ("use", "tags", "days", "retained"),
-    [
-        ("functions", "IMMUTABLE", [1], [1, 90]),
-        ("cache", "MUTABLE", [1, 3], [1, 3]),
-        ("service", "MUTABLE", [1], [1]),
-    ],
+    ("use", "tags"), [("functions", "IMMUTABLE"), ("cache", "MUTABLE"), ("service", "MUTABLE")]
 )
-def test_repository_is_scanned_encrypted_and_expires_images(use, tags, days, retained):
-    """ECR deletes by age, even images in use, and requires the rule for any image to be last."""
+def test_repository_is_scanned_and_encrypted(use, tags):
     that(environment()).has(f"""
         registry-{use}-repository region: us-west-2
         registry-{use}-repository imageTagMutability: {tags}
         registry-{use}-repository imageScanningConfiguration scanOnPush: true
         registry-{use}-repository encryptionConfigurations: [encryptionType: AES256]
-        registry-{use}-lifecycle policy rules * selection countNumber: {days}
     """)
     that(environment_with(registryRetentionDays="90", registryKmsKeyArn=KEY)).has(f"""
         registry-{use}-repository encryptionConfigurations: [{{encryptionType: KMS, kmsKey: {KEY}}}]
-        registry-{use}-lifecycle policy rules * selection countNumber: {retained}
-        registry-cache-lifecycle policy rules * selection tagStatus: [untagged, any]
-        registry-cache-lifecycle policy rules * selection countType: [sinceImagePushed, sinceImagePushed]
-        registry-cache-lifecycle policy rules * rulePriority: [1, 2]
-        registry-cache-lifecycle policy rules * action type: [expire, expire]
+    """)
+
+
+def test_images_expire_only_with_a_retention():
+    """ECR deletes by age, even an untagged image that pods use by its digest."""
+    assert environment().of_kind("LifecyclePolicy").keys() == {"platform-registry-cache-lifecycle"}
+    declared = environment_with(registryRetentionDays="90")
+    assert "registry-service-lifecycle" not in declared
+    that(declared).has("""
+        registry-functions-lifecycle policy rules * selection countNumber: [90]
+        registry-cache-lifecycle policy rules * selection:
+            - {tagStatus: any, countType: sinceImagePushed, countUnit: days, countNumber: 3}
+        registry-cache-lifecycle policy rules * action type: [expire]
+    """)
+
+
+def test_repository_expires_untagged_images_on_request():
+    """ECR requires the rule for any image to be last."""
+    args = RepositoryArgs(repository="r", region="us-west-2", immutable=False, expire_days=9, untagged_days=2)
+    that(declare(lambda: Repository("r", args))).has("""
+        r-lifecycle policy rules * selection tagStatus: [untagged, any]
+        r-lifecycle policy rules * selection countNumber: [2, 9]
+        r-lifecycle policy rules * rulePriority: [1, 2]
     """)
 
 

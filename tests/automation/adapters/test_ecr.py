@@ -11,6 +11,7 @@ from automation.ports import tag_suffix
 from automation.source.image_layers import PushedImage
 from components.settings.registry import RegistrySettings
 from components.settings.storage import StorageSettings
+from components.settings.tenants import TenantSettings
 from tests import emulated_aws
 from tests.automation.conftest import DIGEST
 from tests.automation.environments import settings
@@ -62,10 +63,11 @@ def ecr(**options):
     return adapter_ecr.create(settings(registry=REGISTRY, registry_options=RegistrySettings(**options)))
 
 
-def push(cloud, image):
+def push(cloud, image, repository="knative-lambdas"):
     tag, kind = image.rpartition(":")[2], "application/vnd.docker.distribution.manifest.v2+json"
     manifest = {"schemaVersion": 2, "mediaType": kind, "config": {"size": 1, "digest": tag}, "layers": []}
-    cloud.put_image(repositoryName="knative-lambdas", imageManifest=json.dumps(manifest), imageTag=tag)
+    pushed = cloud.put_image(repositoryName=repository, imageManifest=json.dumps(manifest), imageTag=tag)
+    return pushed["image"]["imageId"]["imageDigest"]
 
 
 @cases(
@@ -100,6 +102,12 @@ def test_creates_missing_repositories_with_policies(cloud, closed):
         assert repository["imageScanningConfiguration"] == {"scanOnPush": True}
         policy = cloud.get_lifecycle_policy(repositoryName=name)["lifecyclePolicyText"]
         assert f'"countNumber": {days}}}' in policy
+
+
+def test_images_of_a_new_repository_do_not_expire(cloud, closed):
+    closed(ecr(immutable=False)).ensure_repositories()
+    with pytest.raises(cloud.exceptions.LifecyclePolicyNotFoundException):
+        cloud.get_lifecycle_policy(repositoryName="knative-lambdas")
 
 
 def test_an_existing_repository_is_not_changed(cloud, closed):
@@ -164,3 +172,38 @@ async def test_plan_creates_nothing_and_rebuild_gets_new_tag(cloud, make_world):
     again = await world.send(another)
     assert (again.status, again.fields["content_hash"]) == ("started", started.fields["content_hash"])
     assert again.fields["image_uri"] == f"{started.fields['image_uri']}-{tag_suffix(another.meta)}"
+
+
+@pytest.fixture
+def isolated(cloud, make_world):
+    world = make_world(environment="dev", registry=REGISTRY, tenants=TenantSettings(isolation=True))
+    world.destination = adapter_ecr.create(world.settings)
+    world.restart()
+    return world
+
+
+async def test_prebuilt_image_is_deployed_by_digest_without_a_gate(cloud, isolated):
+    cloud.create_repository(repositoryName="tp1/shop")
+    digest, image = push(cloud, "v1", "tp1/shop"), f"{REGISTRY}/tp1/shop:v1"
+    await isolated.send(isolated.function_deploy(image=image))
+    assert isolated.container()["image"] == f"{image}@{digest}"
+
+
+async def test_prebuilt_image_keeps_its_tag_without_permission(between, isolated):
+    between.fail("POST", "/", between.respond_with(400, DENIED))
+    await isolated.send(isolated.function_deploy(image=f"{REGISTRY}/tp1/shop:v1"))
+    assert isolated.container()["image"] == f"{REGISTRY}/tp1/shop:v1"
+
+
+@cases("tp2/shop", "tp1-other/shop", "knative-lambdas")
+async def test_image_of_another_tenant_is_not_looked_up(repository, between, isolated):
+    deployment = isolated.function_deploy(image=f"{REGISTRY}/{repository}:v1")
+    for event in (dry(deployment), deployment):
+        with expect_error("is not allowed for tenant tp1"):
+            await isolated.send(event)
+    assert between.requests == []
+
+
+def test_name_that_ecr_rejects_is_a_missing_image(between, closed):
+    between.fail("POST", "/", between.respond_with(400, b'{"__type": "InvalidParameterException"}'))
+    assert closed(ecr()).has_image(f"{REGISTRY}/a:v1") is False
