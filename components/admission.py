@@ -21,6 +21,8 @@ class AdmissionArgs:
     """Service mesh whose sidecars the pods may have."""
     tenant_isolation: bool = False
     """Whether the container that runs a tenant's build must have no credentials."""
+    function_roles: bool = False
+    """Whether functions may have the token that EKS injects for an IAM role."""
 
 
 class Admission(BaseComponent):
@@ -34,7 +36,9 @@ class Admission(BaseComponent):
         registries = (*args.allowed_registries, *(args.mesh.registries if args.mesh else ()))
         audience = args.mesh.audience if args.mesh else ""
         policies = {
-            "functions": manifests.function_policy(f"{args.namespace}-functions", registries, audience),
+            "functions": manifests.function_policy(
+                f"{args.namespace}-functions", registries, audience, allows_roles=args.function_roles
+            ),
             "builds": manifests.build_policy(
                 f"{args.namespace}-builds", registries, isolated=args.tenant_isolation
             ),

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 
 from tests.alerts.dependencies import build_kube_state_metrics
+from tests.cluster.eks_webhook import build_webhook
 from tests.infrastructure import control_plane, node, policies, pulumi_cli, pulumi_language_host
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.layout import Layout
@@ -30,7 +31,7 @@ def _build_pulumi() -> None:
 
 
 STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
-    Tier.EXTENDED: (_prepare_api_server,),
+    Tier.EXTENDED: (_prepare_api_server, build_webhook),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
     Tier.NODE: (_prepare_node,),
     Tier.KNATIVE: (_prepare_node, mirrors.build_programs),

@@ -9,11 +9,12 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Any, Final
 
-from components.manifests import function_connections, public_address
+from components.manifests import function_connections, iam, public_address
 
 _ROLES: Final = frozenset({"Role", "ClusterRole"})
 _BINDINGS: Final = frozenset({"RoleBinding", "ClusterRoleBinding"})
-_IAM_ROLE: Final = "eks.amazonaws.com/role-arn"
+ROLE_PERMISSION: Final = "takes on "
+"""Precedes the ARN in the permission of an account with an IAM role."""
 SECRET_PERMISSION: Final = re.compile(r"read Secret (?P<secret>\S+) \(entry (?P<key>\S+)\)")
 """Matches the permissions that `_secret_permissions` yields."""
 
@@ -46,9 +47,9 @@ def granted_permissions(manifest: Mapping[str, Any]) -> Iterator[Permission]:
             account = f"{subject.get('kind')} {object_name({'metadata': subject})}"
             yield Permission(account, f"has {role.get('kind')} {role.get('name')} by {holder}")
     elif kind == "ServiceAccount":
-        arn = ((manifest.get("metadata") or {}).get("annotations") or {}).get(_IAM_ROLE)
+        arn = ((manifest.get("metadata") or {}).get("annotations") or {}).get(iam.ROLE_ANNOTATION)
         if arn:
-            yield Permission(holder, f"takes on {arn}")
+            yield Permission(holder, ROLE_PERMISSION + arn)
     elif is_function(manifest):
         template = manifest["spec"]["template"]
         for container in template["spec"]["containers"]:

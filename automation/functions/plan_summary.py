@@ -13,7 +13,7 @@ from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, SCALARS, Configuration
 from automation.events.configuration_summary import describe_secret
 from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
-from automation.functions.plan_permissions import SECRET_PERMISSION, Permission, is_function
+from automation.functions.plan_permissions import ROLE_PERMISSION, SECRET_PERMISSION, Permission, is_function
 from automation.functions.state import ABORTED_STATUSES, Deployment, FunctionState, Rollout
 from automation.functions.texts import abbreviate
 from components import naming
@@ -333,6 +333,8 @@ def _permission_lines(plan: Plan, own_secret: str) -> Iterator[SummaryLine]:
 
 def _describe_permission(permission: Permission, verb: str, own_secret: str) -> str:
     """Describe a permission that a plan `gains` or `loses`. Its own text is fixed, as plan IDs hash it."""
+    if permission.what.startswith(ROLE_PERMISSION):
+        return f"{verb} the IAM role {permission.what.removeprefix(ROLE_PERMISSION)}"
     if not permission.configured:
         return f"{verb} {permission}"
     if permission.what == ANONYMOUS_ACCESS:

@@ -41,6 +41,7 @@ from components.manifests.invocation_history import HistorySettings
 from components.manifests.invocation_records import RecordSupport
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
+from components.settings import function_roles
 from components.settings.functions import SERVICE
 from components.settings.tenant_placement import Workload
 
@@ -54,12 +55,23 @@ SCHEDULE_IMAGE: Final = "schedule_image"
 """Stack output with the image of a function's CronJobs."""
 PLACEMENT: Final = "placement"
 """Stack output with the pod fields that `tenantPlacement` sets for the function, as JSON."""
+ROLE_ARN: Final = "role_arn"
+"""Stack output with the IAM role that `functionRoles` grants to the function."""
 TEMPLATE: Final = "template"
 """Stack output with a digest of the Knative Service's revision template."""
 OLD_INSTANCES: Final = "old_instances"
 """Stack output of a function that instances of an earlier template serve, until the new ones are ready."""
 APPLIED_OUTPUTS: Final = frozenset(
-    {START_EVENTS, SWITCHING_TO, TENANT_ISOLATION, SCHEDULE_IMAGE, PLACEMENT, TEMPLATE, OLD_INSTANCES}
+    {
+        START_EVENTS,
+        SWITCHING_TO,
+        TENANT_ISOLATION,
+        SCHEDULE_IMAGE,
+        PLACEMENT,
+        ROLE_ARN,
+        TEMPLATE,
+        OLD_INSTANCES,
+    }
 )
 """The outputs that describe the objects, so that only an update of the objects may change them."""
 PUBLIC_URL: Final = "public_url"
@@ -156,7 +168,14 @@ def environment_outputs(state: FunctionState, settings: AutomationSettings) -> d
         SWITCHING_TO: settings.switching_to if state.deployment else "",
         TENANT_ISOLATION: "true" if state.deployment and settings.tenants.isolation else "",
         PLACEMENT: json.dumps(placement) if placement and state.applied else "",
+        ROLE_ARN: _resolve_role(state, settings) if state.applied else "",
     }
+
+
+def _resolve_role(state: FunctionState, settings: AutomationSettings) -> str:
+    """Return the ARN of the function's IAM role. It is never recorded, so no rollback can restore one."""
+    function = state.function
+    return function_roles.resolve(settings.functions.roles, function.third_party_id, function.parser_id)
 
 
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:
@@ -235,7 +254,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     stage_variables = {stages.VARIABLE: state.function.stage} if state.function.stage else {}
     records = deployment.records if handler else None
     records_url = settings.durable_url + invocation_records.PATH
-    durable_variables, defaults = _durable_variables(configuration, settings)
+    role_arn = _resolve_role(state, settings)
+    durable_variables, defaults = _durable_variables(configuration, settings, has_role=bool(role_arn))
     address, guards = _public_address(state, deployment, settings)
     reserved = (RESERVED_IF_DURABLE if configuration.durable else RESERVED).union(guards)
     secrets = {
@@ -280,6 +300,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         log_level=settings.function_log_level,
         telemetry=tuple(telemetry_variables.items()),
         pull_secret=settings.pull_secret,
+        role_arn=role_arn,
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
         report_context=bool(settings.delivery.scheduler_uri),
@@ -335,7 +356,7 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
     assert state.replay_test is not None
     assert state.serving is not None
     old, new = (
-        function_args(state, deployment, settings)
+        _add_aws_placeholders(function_args(state, deployment, settings), settings)
         for deployment in (state.serving, state.replay_test.candidate)
     )
     args = replay_test.ReplayTestArgs(
@@ -346,6 +367,12 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
         placement=settings.tenants.placement_of(state.function.owner, Workload.JOBS),
     )
     return replay_test.job(args)
+
+
+def _add_aws_placeholders(function: FunctionArgs, settings: AutomationSettings) -> FunctionArgs:
+    """Stand in for the variables of a function's role, so that its AWS clients load in a replay test."""
+    placeholders = default_aws_variables(settings.storage.region) if function.has_role else {}
+    return replace(function, variables=(*placeholders.items(), *function.variables))
 
 
 def replay_test_job_name(state: FunctionState) -> str:
@@ -386,13 +413,13 @@ def delivery_settings(
 
 
 def _durable_variables(
-    configuration: Configuration, settings: AutomationSettings
+    configuration: Configuration, settings: AutomationSettings, *, has_role: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return a durable function's platform variables and default variables."""
     if configuration.durable is None:
         return {}, {}
     platform_variables = DurableVariables(AWS_ENDPOINT_URL_LAMBDA=settings.durable_url)
-    return vars(platform_variables), default_aws_variables(settings.storage.region)
+    return vars(platform_variables), default_aws_variables(settings.storage.region, has_role=has_role)
 
 
 def _public_address(

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from components.manifests import iam
 from components.manifests.kaniko import EXECUTOR, EXECUTOR_CAPABILITIES, KEEPER, TENANT_VOLUMES
 from components.manifests.kaniko import SERVICE_ACCOUNT as BUILD_ACCOUNT
 from components.manifests.metadata import Manifest, manifest_of, platform_labels
@@ -60,10 +61,13 @@ class Target:
     """Whether updates that leave the spec unchanged pass. If not, every update is checked."""
 
 
-def function_policy(name: str, registries: Iterable[str], audience: str = "") -> Manifest:
+def function_policy(
+    name: str, registries: Iterable[str], audience: str = "", *, allows_roles: bool = False
+) -> Manifest:
     """Return the policy for function pods, whose images must come from one of the registries.
 
-    `audience` is the audience of a service mesh's tokens, which the API server does not accept.
+    `audience` is the audience of a service mesh's tokens, which the API server does not accept. Nor does it
+    accept the tokens for AWS STS, which `allows_roles` permits in instances and Jobs.
 
     Knative's queue-proxy container is exempt, because the cluster administrator chose its image. Knative
     rejects functions whose container uses that name (serving, pkg/apis/serving/k8s_validation.go).
@@ -71,6 +75,9 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
     source = "has(s.serviceAccountToken)"
     if audience:
         source += f' && s.serviceAccountToken.?audience.orValue("") != {json.dumps(audience)}'
+    if allows_roles:
+        is_for_aws = f's.serviceAccountToken.?audience.orValue("") == "{iam.AUDIENCE}"'
+        source += f' && !({is_for_aws} && object.metadata.labels["{_COMPONENT}"] == "function")'
     rules = [
         *_pod_rules(registries, exempt='c.name == "queue-proxy"'),
         _capability_rule("false", "no capabilities may be added"),

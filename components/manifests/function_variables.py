@@ -63,13 +63,15 @@ RESERVED_IF_DURABLE: Final = RESERVED | {each.name for each in fields(DurableVar
 """Names that the specification of a durable function cannot set."""
 
 
-def default_aws_variables(region: str) -> dict[str, str]:
+def default_aws_variables(region: str, *, has_role: bool = False) -> dict[str, str]:
     """Return the defaults of a durable function.
 
     AWS clients require access keys, but the control plane ignores them and checks the run's token.
+    A function with an IAM role gets none, because clients would prefer them to the role.
     """
     regions = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), region)
-    return regions | dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "durable")
+    keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "durable")
+    return regions if has_role else regions | keys
 
 
 def reserved_name_message(name: str) -> str:

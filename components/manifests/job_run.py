@@ -9,7 +9,7 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from components.manifests import invocation_records
+from components.manifests import iam, invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
     Compute,
@@ -100,6 +100,7 @@ def job(args: RunArgs) -> Manifest:
                 "annotations": {
                     NUMBER: str(function.number),
                     **NO_EVICTION,
+                    **({iam.SKIP_CONTAINERS: CALLER} if function.has_role else {}),
                     **invocation_records.annotations(sends_records=function.sends_records),
                 },
             },

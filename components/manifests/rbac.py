@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from components.engines import AUTOMATION_API, EMBEDDED
-from components.manifests import kaniko
+from components.manifests import iam, kaniko
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import KINDS
 
@@ -64,7 +64,7 @@ def service_account(
     pull_secret: str = "",
 ) -> Manifest:
     """Return a ServiceAccount with an IAM role and an image pull Secret for its pods."""
-    annotations = None if role_arn == "" else {"eks.amazonaws.com/role-arn": role_arn}
+    annotations = None if role_arn == "" else {iam.ROLE_ANNOTATION: role_arn}
     return {
         "apiVersion": "v1",
         "kind": "ServiceAccount",

@@ -18,7 +18,13 @@ from components.manifests.containers import (
     restricted,
     variables,
 )
-from components.manifests.function import HEALTH, FunctionArgs, environment, program
+from components.manifests.function import (
+    HEALTH,
+    FunctionArgs,
+    environment,
+    program,
+    select_account_without_role,
+)
 from components.manifests.metadata import Manifest, function_labels, manifest_of, object_meta
 from components.manifests.placement import ANYWHERE, Placement
 
@@ -96,7 +102,7 @@ def _pod(args: ReplayTestArgs) -> Manifest:
     return {
         "restartPolicy": "OnFailure",
         "terminationGracePeriodSeconds": 1,
-        "serviceAccountName": args.new.function_name,
+        **select_account_without_role(args.new),
         **NO_API_ACCESS,
         # No DNS server listens there, so lookups fail immediately instead of timing out.
         "dnsPolicy": "None",

@@ -8,7 +8,7 @@ from components.manifests import function_defaults
 from components.manifests.function_connections import Connection
 from components.manifests.invocation_history import HistorySettings, parse_masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
-from components.settings import function_connections, values
+from components.settings import function_connections, function_roles, values
 from components.settings.fields import SECRET, Group, setting
 
 if TYPE_CHECKING:
@@ -244,6 +244,14 @@ class FunctionSettings(Group):
     Type: `internet`, `none`, or a list of CIDR ranges.
     Default: all networks.
     """
+    roles: str = setting(values.checked(function_roles.parse), "", variable="FUNCTION_ROLES")
+    """IAM roles of functions on EKS, such as `{"acme/orders": "arn:aws:iam::123456789012:role/orders"}`.
+
+    Each key is a tenant's production stage (`acme`), another stage (`acme..staging`), or one function of
+    either.
+
+    Type: JSON object.
+    """
     calls: bool = setting(values.flag, True, variable="FUNCTION_CALLS")
     """Whether the invocation history is recorded.
 
@@ -326,7 +334,12 @@ class FunctionSettings(Group):
         return function_connections.parse(self.connections or "{}")
 
     def problems(self, environment: str) -> list[str]:
-        """Reject a pause without steps, and Prometheus or Loki options without their URL."""
+        """Reject options that cannot work without another key."""
+        if any(function_roles.parse(self.roles).values()) and not (self.https or self.places):
+            return [
+                "functionRoles is set, but functionHttps is 'none', so functions cannot reach AWS STS; set "
+                "functionHttps to internet, or add your VPC endpoints to functionConnections"
+            ]
         if self.rollout_pause_seconds and not self.rollout_steps:
             return [
                 f"functionRolloutPauseSeconds is '{self.rollout_pause_seconds}', but functionRolloutSteps "

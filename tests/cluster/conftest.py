@@ -53,8 +53,15 @@ def guarded(
 
 
 @contextlib.contextmanager
-def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | None = None) -> Iterator[str]:
-    """Create a namespace with admission policies, optionally for a service mesh."""
+def guards(
+    engine: Engine,
+    real_kubeconfig: str,
+    server: Server,
+    mesh: Mesh | None = None,
+    *,
+    function_roles: bool = False,
+) -> Iterator[str]:
+    """Create a namespace with admission policies, optionally for a service mesh or for IAM roles."""
     namespace = f"guarded-{uuid.uuid4().hex[:8]}"
     stack, config = StackRef("guards", namespace), {"kubernetes:kubeconfig": real_kubeconfig}
 
@@ -65,7 +72,9 @@ def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | No
         ServiceAccount(
             "function", metadata={"name": "lambda-tp-p", "namespace": manifest.metadata["name"]}, opts=after
         )
-        wanted = AdmissionArgs(namespace=namespace, allowed_registries=REGISTRIES, mesh=mesh)
+        wanted = AdmissionArgs(
+            namespace=namespace, allowed_registries=REGISTRIES, mesh=mesh, function_roles=function_roles
+        )
         Admission("admission", wanted, after)
 
     engine.up(stack, program, config=config)

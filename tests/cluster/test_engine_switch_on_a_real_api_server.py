@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import datetime
+import json
 import uuid
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
@@ -20,12 +21,14 @@ from automation.functions.program import function_program
 from automation.settings import AutomationSettings
 from components import naming
 from components.engines import AUTOMATION_API, EMBEDDED
+from components.manifests.iam import ROLE_ANNOTATION
 from components.manifests.metadata import Manifest
 from components.settings.functions import FunctionSettings
 from engine import StackRef
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, declared_objects, path_of
+from tests.components.examples import ROLE
 from tests.on_the_path import needs
 
 pytestmark = needs("pulumi", "pulumi-resource-kubernetes")
@@ -53,26 +56,34 @@ class Environment:
     async def run(self, engine: str) -> AsyncIterator[Automation]:
         """Run a control plane. If the function exists, first check that the engine leaves it unchanged."""
         settings = replace(self._settings, engine=engine)
-        await asyncio.to_thread(self._assert_no_changes, settings)
+        before = await asyncio.to_thread(self._apply_record, settings)
+        assert before is None or self.read_objects() == before
         automation = create_automation(settings, MemoryStore(settings.context_bucket))
         try:
             yield automation
         finally:
             await automation.close(60)
 
+    def grant(self, engine: str, role: str) -> None:
+        """Apply the function with an IAM role, or without one."""
+        functions = replace(self._settings.functions, roles=json.dumps({str(FUNCTION): role}))
+        self._apply_record(replace(self._settings, engine=engine, functions=functions))
+
     def read_objects(self) -> dict[str, Manifest]:
         """Return the function's live objects by kind."""
         declared = declared_objects(self._state, StackRef(self._settings.project, STACK))
         return {manifest["kind"]: self._server.call(path_of(manifest)) for manifest in declared}
 
-    def _assert_no_changes(self, settings: AutomationSettings) -> None:
+    def _apply_record(self, settings: AutomationSettings) -> dict[str, Manifest] | None:
+        """Apply the function again if it exists, and return its objects from before."""
         stacks = engine_factory.create(settings)
         try:
             snapshot = stacks.outputs(STACK)
             if state := snapshot.state():
                 before = self.read_objects()
                 stacks.up(STACK, function_program(state, settings), expect=snapshot.version, message="switch")
-                assert self.read_objects() == before
+                return before
+            return None
         finally:
             stacks.close(60)
 
@@ -149,3 +160,13 @@ async def test_each_engine_continues_the_work_of_the_other(environment: Environm
         kind: item["metadata"]["uid"] for kind, item in created.items()
     }
     assert [kind for kind, item in promoted.items() if server.exists(path_of(item))] == []
+
+
+async def test_each_engine_revokes_the_role_that_the_other_has_granted(environment: Environment) -> None:
+    async with environment.run(EMBEDDED) as automation:
+        await deploy(automation, 1)
+    for engine, role in ((EMBEDDED, ROLE), (AUTOMATION_API, ""), (AUTOMATION_API, ROLE), (EMBEDDED, "")):
+        await asyncio.to_thread(environment.grant, engine, role)
+        objects = environment.read_objects()
+        assert objects["ServiceAccount"]["metadata"].get("annotations", {}).get(ROLE_ANNOTATION, "") == role
+        assert (ROLE in str(objects["Service"]["spec"])) == bool(role)

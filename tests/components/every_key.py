@@ -65,6 +65,7 @@ TABLE = {
     "functionArchitecture": ("", "arm64"),
     "functionCalls": (True, "false"),
     "functionCallsMask": ((), "iban, mail"),
+    "functionRoles": ("", f'{{"acme": "{ROLE}"}}'),
     "functionConnections": ("", '{"orders-db": "postgres.data.svc:5432"}'),
     "functionDomain": ("", "fn.example.com"),
     "functionDurableEvents": ("service", "function"),

@@ -60,6 +60,7 @@ SHARED = [
     {
         "buildRoleArn": ROLE,
         "deadLetterReplaySeconds": "3600",
+        "functionRoles": f'{{"acme": "{ROLE}"}}',
         "functionConnections": '{"orders-db": "postgres.data.svc:5432"}',
         "functionDomain": "fn.example.com",
         "functionImageSources": "ghcr.io/osscontainertools/samples",
