@@ -448,6 +448,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         namespace=namespace,
         broker_name=naming.broker_name(args.environment),
         rabbitmq_namespace=args.rabbitmq.namespace,
+        rabbitmq_cluster=args.rabbitmq.cluster,
         rabbitmq_tls=args.tls.enabled,
         gateway_labels=tuple(gateway.items()),
         api_gateway_namespace=external if args.service.host else "",
@@ -510,7 +511,13 @@ def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> Obse
 
 def admission(args: PlatformSettings) -> AdmissionArgs:
     """Return the arguments of Admission."""
-    return arguments(AdmissionArgs, args, mesh=args.joined_mesh, tenant_isolation=args.tenants.isolation)
+    return arguments(
+        AdmissionArgs,
+        args,
+        mesh=args.joined_mesh,
+        tenant_isolation=args.tenants.isolation,
+        function_roles=bool(args.functions.roles),
+    )
 
 
 def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[str]) -> QuotasArgs:
