@@ -150,6 +150,7 @@ class KubernetesProvider:
             ignored=ignore_changes,
             force_replace=identity.kind == "Job"
             and is_true(document, REPLACE_UNREADY)
+            and not self._renderer
             and self._is_unready(identity, id),
             patch=identity.patch,
         )
