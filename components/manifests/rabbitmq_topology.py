@@ -209,7 +209,8 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
 
     The dead letter handler may configure the exclusive queue that serves as its lock, and the consumer its
     own queues and the exchange between its replicas. The handler needs `read` to purge the queues of
-    functions.
+    functions. It also counts the events queue, for which RabbitMQ 4.3 requires some permission. `write` on a
+    queue is the weakest, because it allows neither consuming nor deleting.
 
     The source has its own user if credentials come from a store. eventing-rabbitmq needs a Secret that
     also contains the address, which RabbitMQ's operator does not create.
@@ -221,7 +222,7 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
         HANDLER_USER: {
             "configure": _exact_match_pattern(LOCK_QUEUE.replace(".", "[.]")),
             "write": _exact_match_pattern(
-                DEAD_LETTERS, EVENTS, *([_DEFAULT_EXCHANGE] if args.consumer else ())
+                DEAD_LETTERS, EVENTS, args.events_queue, *([_DEFAULT_EXCHANGE] if args.consumer else ())
             ),
             "read": _exact_match_pattern(
                 *dead_letter_queues,
