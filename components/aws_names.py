@@ -46,7 +46,7 @@ def create_naming_transformation(settings: PlatformSettings) -> pulumi.ResourceT
 
 def read_recorded_names(resources: Iterable[Mapping[str, Any]]) -> dict[str, str]:
     """Return the stack keys that name the account, buckets and repositories in a stack's state."""
-    names = {}
+    names: dict[str, str] = {}
     for resource in resources:
         names |= {key: resource["id"] for key, end in _NAME_KEYS.items() if resource["urn"].endswith(end)}
         if resource["urn"].endswith(_NAME_KEYS["registryRepository"]):

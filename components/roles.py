@@ -109,14 +109,15 @@ class Roles(BaseComponent):
             assume_role_policy=pulumi.Output.json_dumps(trust),
             opts=self._child(),
         )
+        # The policy can itself contain outputs, which are KMS keys.
+        document = derive(
+            lambda places: pulumi.Output.json_dumps(build_policy(places)), args.deployed_places or args.places
+        )
         policy = iam.RolePolicy(
             f"{self._prefix}{account.part}-policy",
             name="rights",
             role=role.name,
-            # The policy can contain an output, which is a KMS key.
-            policy=pulumi.Output.from_input(args.deployed_places or args.places).apply(
-                lambda places: pulumi.Output.json_dumps(build_policy(places))
-            ),
+            policy=document,
             opts=self._child(),
         )
         return pulumi.Output.all(role.arn, policy.id).apply(lambda values: str(values[0]))

@@ -49,10 +49,9 @@ TMP: Final = {"name": "tmp", "mountPath": "/tmp"}  # noqa: S108 - inside the con
 
 
 def literal(value: Any) -> Any:
-    """Escape a string for a container spec.
-
-    Outputs are unchanged: names from a cloud contain no dollar sign.
-    """
+    """Escape a string, or the value of an output, for a container spec."""
+    if hasattr(value, "apply"):
+        return value.apply(literal)
     return value.replace("$", "$$") if isinstance(value, str) else value
 
 

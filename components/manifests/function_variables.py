@@ -5,7 +5,10 @@ specifications written before the name was reserved. All other variables that th
 """
 
 from dataclasses import dataclass, fields
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    import pulumi
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,10 +21,10 @@ class ReservedVariables:
     THIRD_PARTY_ID: str
     PARSER_ID: str
     FUNCTION_NAME: str
-    FUNCTION_NAMESPACE: str
+    FUNCTION_NAMESPACE: "pulumi.Input[str]"
     HANDLER: str | None
     TIMEOUT_SECONDS: str
-    BROKER_URL: str
+    BROKER_URL: "pulumi.Input[str]"
     REPORT_CONTEXT: str
     REPORT_REFUSED: str
     DURABLE: str = ""

@@ -8,8 +8,9 @@ from typing import Any
 
 
 def derive(compute: Callable[..., object], *inputs: Any) -> Any:
-    """Return `compute(*inputs)`. If an input is an output, so is the result."""
+    """Return `compute(*inputs)`. If an input is an output, or a dict with one, the result is an output."""
     for value in inputs:
-        if hasattr(value, "apply"):
-            return type(value).all(*inputs).apply(lambda values: compute(*values))
+        for item in value.values() if isinstance(value, dict) else (value,):
+            if hasattr(item, "apply"):
+                return type(item).all(*inputs).apply(lambda values: compute(*values))
     return compute(*inputs)
