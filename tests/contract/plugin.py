@@ -7,7 +7,7 @@ operation.
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from concurrent import futures
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, NoReturn
 
 import grpc
@@ -24,12 +24,14 @@ from tests.contract.provider import PACKAGE, TestbedProvider
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):
     """Translates between gRPC messages and provider calls."""
 
-    def __init__(self, world: FakeCloud) -> None:
-        self._world = world
-        self._providers = defaultdict[str, TestbedProvider](lambda: TestbedProvider(world))
+    def __init__(
+        self, create_provider: Callable[[], Any], on_cancel: Callable[[], None] = lambda: None
+    ) -> None:
+        self._on_cancel = on_cancel
+        self._providers = defaultdict[str, Any](create_provider)
         """By connection: the CLI has one for each provider that a program declares."""
 
-    def _provider_for(self, context: Any) -> TestbedProvider:
+    def _provider_for(self, context: Any) -> Any:
         return self._providers[context.peer()]
 
     def Attach(self, request, context):
@@ -142,7 +144,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return provider_pb2.InvokeResponse(**{"return": wire.to_struct(result)})
 
     def Cancel(self, request, context):
-        self._world.note_cancel()
+        self._on_cancel()
         return empty_pb2.Empty()
 
 
@@ -194,15 +196,20 @@ def _abort_with_partial_failure(context: Any, error: PartialFailure, inputs: Pro
     context.abort(code, str(error))
 
 
+def serving(world: FakeCloud) -> AbstractContextManager[None]:
+    """Serve the provider of a fake cloud."""
+    return serve_plugin(PACKAGE, Servicer(lambda: TestbedProvider(world), world.note_cancel))
+
+
 @contextmanager
-def serving(world: FakeCloud) -> Iterator[None]:
+def serve_plugin(package: str, servicer: Servicer) -> Iterator[None]:
     """Make each CLI started in this context use this provider and no other."""
     server = grpc.server(futures.ThreadPoolExecutor(max_workers=32))
-    provider_pb2_grpc.add_ResourceProviderServicer_to_server(Servicer(world), server)
+    provider_pb2_grpc.add_ResourceProviderServicer_to_server(servicer, server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PULUMI_DEBUG_PROVIDERS", f"{PACKAGE}:{port}")
+        patch.setenv("PULUMI_DEBUG_PROVIDERS", f"{package}:{port}")
         patch.setenv("PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION", "true")
         yield
     server.stop(None)

@@ -1,0 +1,162 @@
+"""Runs the EKS guide and the EKS example with Pulumi's CLI, language host and Kubernetes plugin.
+
+These parts differ from a user's installation:
+
+- moto replaces AWS, and the standalone engine's AWS provider is served in place of Pulumi's plugin.
+- The cluster is a real API server, with stand-ins for the node and for the operators' controllers.
+- `operatorsMirror` names a folder with small release files.
+- The state backend is a folder, and the CLI writes the state only at the end of an update.
+- The commands in SUBSTITUTIONS are replaced.
+"""
+
+import base64
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+import pytest
+import yaml
+from pulumi.runtime.proto import provider_pb2
+
+from engine.aws import AwsProviders
+from tests.cluster.release_mirror import make_deployment
+from tests.cluster.server import collection_of, path_of
+from tests.cluster.stand_ins import IMAGE_DIGEST
+from tests.components.eks_account import REGION, connect, list_names, run_account
+from tests.components.pulumi_mocks import ROOT
+from tests.contract.plugin import Servicer, serve_plugin
+from tests.on_the_path import needs
+
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.timeout(1500),
+    needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes", "kubectl"),
+]
+
+NAMESPACE = "knative-lambda-dev"
+SUBSTITUTIONS = {
+    # The plugins are not downloaded, and this virtualenv has the same pinned packages.
+    "pulumi install\n": f"ln -s {sys.prefix} .venv\n",
+    "pulumi up\n": 'pulumi up --yes --config operatorsMirror="$MIRROR"\n',
+    # Nothing runs in the stand-ins' pods, so this command only parses its flags.
+    "env test --context dev\n": "env test --context dev --help\n",
+}
+
+
+class AwsServicer(Servicer):
+    """Removes the CLI's own entries from the configuration, as the standalone engine does."""
+
+    def CheckConfig(self, request, context):
+        return provider_pb2.CheckResponse(inputs=request.news)
+
+    def Configure(self, request, context):
+        for key in {"version", "__internal"}.intersection(request.args):
+            del request.args[key]
+        return super().Configure(request, context)
+
+
+@pytest.fixture
+def oidc_provider():
+    with (
+        run_account() as arn,
+        contextlib.closing(AwsProviders()) as providers,
+        serve_plugin("aws", AwsServicer(providers)),
+    ):
+        yield arn
+
+
+@pytest.fixture
+def shell(oidc_provider, empty_cluster, operators_mirror, tmp_path):
+    """Return a function that runs a script in a folder, and returns its output."""
+    inherited = ("AWS_", "PULUMI_DEBUG_PROVIDERS", "PULUMI_DISABLE_")
+    env = {name: value for name, value in os.environ.items() if name.startswith(inherited)} | {
+        "HOME": str(tmp_path),
+        "KUBECONFIG": empty_cluster.kubeconfig,
+        "MIRROR": str(operators_mirror),
+        "PATH": os.pathsep.join((f"{sys.prefix}/bin", os.environ["PATH"])),
+        "PULUMI_BACKEND_URL": tmp_path.as_uri(),
+        "PULUMI_CONFIG_PASSPHRASE": "test",
+        "PULUMI_SKIP_CHECKPOINTS": "true",
+        "PULUMI_SKIP_UPDATE_CHECK": "true",
+        "PYTHONPATH": str(ROOT),
+    }
+
+    def run(folder, script, fails=False):
+        command = ["bash", "-eo", "pipefail", "-c", script]
+        done = subprocess.run(command, cwd=folder, env=env, input="", capture_output=True, text=True)
+        assert bool(done.returncode) == fails, done.stdout + done.stderr
+        return done.stdout
+
+    return run
+
+
+def test_guide_installs_the_platform(shell, empty_cluster, oidc_provider, tmp_path):
+    project = shutil.copytree(ROOT / "stacks", tmp_path / "clone" / "stacks").parent
+    for name in ("Pulumi.yaml", "__main__.py"):
+        shutil.copy(ROOT / name, project)
+    script = re.search(
+        r"(?s)```sh\n(.*?)```", (ROOT / "docs/get-started/install-with-pulumi.md").read_text()
+    )[1]
+    for command, substitute in SUBSTITUTIONS.items():
+        assert script.count(command) == 1
+        script = script.replace(command, substitute)
+
+    printed = shell(project, script)
+
+    outputs = json.loads(shell(project, "pulumi stack output --json --show-secrets"))
+    core = f"/api/v1/namespaces/{NAMESPACE}"
+    (tokens,) = empty_cluster.call(f"{core}/secrets/knative-lambda-api-tokens")["data"].values()
+    context = yaml.safe_load((tmp_path / ".config/kn-lambda/config.yaml").read_text())["contexts"]["dev"]
+    assert base64.b64decode(tokens).decode().split()[0] == context["token"] == outputs["api_token"]
+    assert outputs["api_token"] not in printed
+    account = empty_cluster.call(f"{core}/serviceaccounts/knative-lambda-builder")
+    role = account["metadata"]["annotations"]["eks.amazonaws.com/role-arn"].rpartition("/")[2]
+    assert oidc_provider in str(connect("iam").get_role(RoleName=role))
+    assert outputs["source_bucket"] in str(connect("iam").get_role_policy(RoleName=role, PolicyName="rights"))
+    deployment = empty_cluster.call(
+        f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder"
+    )
+    image = deployment["spec"]["template"]["spec"]["containers"][0]["image"]
+    assert re.fullmatch(f"{outputs['registry']}/{outputs['service_repository']}:.*@{IMAGE_DIGEST}", image)
+    assert len(empty_cluster.call("/apis/eventing.knative.dev/v1/triggers")["items"]) == 4
+
+    shell(project, "pulumi up --yes --skip-preview --expect-no-changes")
+    shell(project, "pulumi destroy --run-program --yes --skip-preview")
+
+    assert not list_names()
+    assert not empty_cluster.exists(core)
+    mistyped = shell(project, "pulumi preview --config awsEksCluster=typo", fails=True)
+    assert "awsEksCluster is 'typo'" in mistyped
+    assert "Traceback" not in mistyped
+
+
+def test_example_composes_a_cluster_the_platform_and_a_function(
+    shell, empty_cluster, oidc_provider, tmp_path
+):
+    (cluster := tmp_path / "cluster").mkdir()
+    (cluster / "Pulumi.yaml").write_text("name: cluster\nruntime: python\n")
+    (cluster / "__main__.py").write_text(
+        "import pulumi\n"
+        f"pulumi.export('kubeconfig', pulumi.Output.secret({json.dumps(empty_cluster.config)!r}))\n"
+        f"pulumi.export('oidc_provider_arn', {oidc_provider!r})\n"
+    )
+    shell(cluster, "pulumi stack init dev; pulumi up --yes --skip-preview")
+    project = shutil.copytree(ROOT / "examples/pulumi-eks", tmp_path / "example")
+    keys = ("clusterStack organization/cluster/dev", "image acme/orders:1", 'operatorsMirror "$MIRROR"')
+    shell(project, ";pulumi config set ".join(("pulumi stack init dev", f"aws:region {REGION}", *keys)))
+    pulumi = "KUBECONFIG=/nowhere pulumi"  # Only the explicit provider knows the cluster.
+    foreign = make_deployment("default/cert-manager", "quay.io/jetstack/cert-manager-controller")
+
+    empty_cluster.call(collection_of(foreign), foreign)
+    assert "this stack did not install" in shell(project, f"{pulumi} preview", fails=True)
+    empty_cluster.delete(path_of(foreign))
+    shell(project, f"{pulumi} up --yes --skip-preview")
+
+    assert shell(project, "pulumi stack output url") == f"http://orders.{NAMESPACE}.svc.cluster.local\n"
+    trigger = empty_cluster.call(f"/apis/eventing.knative.dev/v1/namespaces/{NAMESPACE}/triggers/orders")
+    assert trigger["spec"]["broker"] == "knative-lambda-broker-dev"
+    shell(project, f"{pulumi} preview --expect-no-changes")

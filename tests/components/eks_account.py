@@ -1,0 +1,61 @@
+"""An AWS account with an EKS cluster, emulated by moto on loopback."""
+
+import contextlib
+import os
+import subprocess
+import sys
+
+import boto3
+import pytest
+
+from tests.components.examples import ROLE
+
+REGION, CLUSTER = "eu-west-1", "my-cluster"
+_SERVER = """
+import sys
+from moto.server import ThreadedMotoServer
+(server := ThreadedMotoServer("127.0.0.1", 0, verbose=False)).start()
+print(server.get_host_and_port()[1], flush=True)
+sys.stdin.read()
+"""
+"""A process of its own, because all servers of one process share their data."""
+
+
+def connect(service):
+    return boto3.Session(region_name=REGION).client(service)
+
+
+def create_cluster(name):
+    """Create a cluster, and return the URL of its issuer."""
+    cluster = connect("eks").create_cluster(name=name, roleArn=ROLE, resourcesVpcConfig={})["cluster"]
+    return cluster["identity"]["oidc"]["issuer"]
+
+
+def list_names():
+    """Return the names of all buckets, repositories and roles."""
+    return {
+        *(bucket["Name"] for bucket in connect("s3").list_buckets()["Buckets"]),
+        *(item["repositoryName"] for item in connect("ecr").describe_repositories()["repositories"]),
+        *(role["RoleName"] for role in connect("iam").list_roles()["Roles"]),
+    }
+
+
+@contextlib.contextmanager
+def run_account():
+    """Point this process and its children to an empty account. Yield the cluster's OIDC provider."""
+    streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+    with (
+        subprocess.Popen([sys.executable, "-c", _SERVER], **streams) as server,
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        url = f"http://127.0.0.1:{int(server.stdout.readline())}"
+        for name in [name for name in os.environ if name.startswith("AWS_")]:
+            patch.delenv(name)
+        patch.setenv("AWS_ENDPOINT_URL", url)
+        patch.setenv("AWS_ACCESS_KEY_ID", "test")
+        patch.setenv("AWS_SECRET_ACCESS_KEY", "test")
+        patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+        provider = connect("iam").create_open_id_connect_provider(
+            Url=create_cluster(CLUSTER), ThumbprintList=[]
+        )
+        yield provider["OpenIDConnectProviderArn"]

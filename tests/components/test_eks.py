@@ -1,0 +1,175 @@
+"""Stacks in an emulated AWS account. Their Kubernetes objects are rendered to files."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from doctor.object_storage import service_environment
+from doctor.stack import Stack
+from engine.cli import main as run_engine
+from engine.cli import terminal
+from engine.cli.session import GlobalFlags, Session
+from tests.components.eks_account import CLUSTER, REGION, connect, create_cluster, list_names, run_account
+from tests.components.examples import ACCOUNT
+from tests.components.pulumi_mocks import ROOT, name_of
+from tests.releases import extract_release
+
+ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
+STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
+CORRECTIONS = {
+    "platform-registry-functions-lifecycle": "delete",
+    "platform-registry-service-lifecycle": "delete",
+    "platform-registry-cache-lifecycle": "update",
+    "platform-roles-service-policy": "update",
+    "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
+    "platform-service-deployment": "update",  # the version
+} | {
+    f"platform-network-{pods}": "update"
+    for pods in ("broker-ingress", "builds", "dead-letters", "dispatchers", "service", "source")
+}
+"""What an upgrade changes in a stack whose configuration stays the same."""
+
+
+class Project:
+    """A project with one stack, which the standalone engine deploys."""
+
+    def __init__(self, folder, capfd):
+        self.folder, self._capfd = folder, capfd
+        (folder / "stacks").mkdir(parents=True)
+        (folder / "Pulumi.yaml").write_text((ROOT / "Pulumi.yaml").read_text())
+        (folder / "__main__.py").write_text((ROOT / "__main__.py").read_text())
+        self.run("stack", "init")
+        self.file = folder / "stacks" / f"Pulumi.{folder.name}.yaml"
+        self._salt = self.file.read_text()
+
+    def configure(self, **keys):
+        config = {f"knative-lambda:{key}": value for key, value in {"environment": "dev", **keys}.items()}
+        config |= {"aws:region": REGION, "kubernetes:renderYamlToDirectory": str(self.folder / "objects")}
+        self.file.write_text(f"{self._salt}config: {json.dumps(config)}\n")
+        return self
+
+    def run(self, *command, fails=False):
+        status = run_engine([*command, "-C", str(self.folder), "-s", self.folder.name])
+        output = self._capfd.readouterr()
+        assert bool(status) == fails, output
+        return "".join(output) if fails else output.out
+
+    def up(self, *flags, fails=False):
+        return self.run("up", "--yes", "--skip-preview", *flags, fails=fails)
+
+    def preview(self):
+        """Return the operation of each resource that would change, by name."""
+        events = map(json.loads, self.run("preview", "--json").splitlines())
+        steps = [event["resourcePreEvent"]["metadata"] for event in events if "resourcePreEvent" in event]
+        return {name_of(step["urn"]): step["op"] for step in steps if step["op"] != "same"}
+
+    def list_resources(self):
+        return json.loads(self.run("stack", "export"))["deployment"]["resources"]
+
+    def list_stateful(self):
+        return {
+            item["urn"]: (item.get("id"), item["inputs"].get("region"), item["inputs"].get("spec"))
+            for item in self.list_resources()
+            if item["custom"] and item["type"].rpartition(":")[2] in STATEFUL_KINDS
+        }
+
+    def list_used_names(self):
+        """Return the names of buckets and repositories that any resource's inputs mention."""
+        text = json.dumps([item.get("inputs") for item in self.list_resources()])
+        pattern = r"knative-lambda(?:s-dev|-builder-dev|-dev-(?:fusion|context|state))[a-z0-9-]*"
+        return set(re.findall(pattern, text))
+
+
+@pytest.fixture(autouse=True)
+def oidc_provider(monkeypatch, tmp_path):
+    monkeypatch.setenv("KUBECONFIG", "/nowhere")
+    monkeypatch.setenv("PULUMI_BACKEND_URL", tmp_path.as_uri())
+    monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "test")
+    with run_account() as arn:
+        yield arn
+
+
+@pytest.fixture
+def project(tmp_path, capfd):
+    return Project(tmp_path / "first", capfd)
+
+
+@pytest.fixture(scope="module")
+def previous_release(tmp_path_factory):
+    return extract_release("87cda612", tmp_path_factory.mktemp("release"))
+
+
+def deploy_with(release: Path, project):
+    command = [sys.executable, "-m", "engine", "up", "--yes", "--skip-preview", "-s", project.folder.name]
+    env = os.environ | {"PYTHONPATH": str(release)}
+    done = subprocess.run(
+        [*command, "--config-file", project.file], cwd=release, env=env, capture_output=True
+    )
+    assert done.returncode == 0, done
+
+
+@pytest.mark.parametrize(
+    ("keys", "message"),
+    [
+        ({"awsEksCluster": "typo"}, f"'typo', but that cluster cannot be read in {REGION}; check the name"),
+        ({"awsAccountId": "210987654321"}, f"which is in the account {ACCOUNT}, but awsAccountId is 2109"),
+        ({"allowedRegistries": "ghcr.io"}, f"add {ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com"),
+        ({"defaults": ""}, "but defaults is not set; set it to v0.4"),
+    ],
+)
+def test_bad_setting_creates_nothing(project, keys, message):
+    assert message in project.configure(**ON_EKS | keys).up(fails=True)
+    assert not [item for item in project.list_resources() if item["type"].startswith(("aws:", "kubernetes:"))]
+
+
+@pytest.mark.long
+def test_two_stacks_fit_in_one_account(project, oidc_provider, tmp_path, capfd):
+    project.configure(**ON_EKS).up()
+    first_names = list_names()
+    # moto gives all clusters one issuer, and the second cluster should have no provider yet.
+    connect("iam").delete_open_id_connect_provider(OpenIDConnectProviderArn=oidc_provider)
+    issuer, second = create_cluster("second"), Project(tmp_path / "second", capfd)
+    keys = ON_EKS | {"awsEksCluster": "second", "storageSourceBucket": "own-name"}
+
+    assert f"set awsOidcIssuerUrl to {issuer};" in second.configure(**keys).up(fails=True)
+    second.configure(**keys, awsOidcIssuerUrl=issuer).up()
+
+    second_names = list_names() - first_names
+    assert (len(first_names), len(second_names), second.preview()) == (8, 8, {})
+    assert second.list_used_names() | {"own-name"} < second_names
+    assert len(connect("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
+
+
+@pytest.mark.long
+def test_aws_stack_of_the_previous_release_keeps_its_names(project, previous_release, oidc_provider):
+    deploy_with(previous_release, project.configure(awsAccountId=ACCOUNT, awsOidcProviderArn=oidc_provider))
+    names, stateful = list_names(), project.list_stateful()
+
+    assert project.preview() == CORRECTIONS
+
+    project.configure(**ON_EKS).up()
+
+    assert (list_names(), project.list_stateful(), project.preview()) == (names, stateful, {})
+    assert project.list_used_names() < names
+    console = terminal.connect(os.environ, color="never", non_interactive=True)
+    session = Session(project.folder, GlobalFlags(stack="first", config_file=""), os.environ, console, {})
+    inspected = service_environment(Stack(session).manifests())
+    assert inspected["PULUMI_BACKEND_URL"].startswith("s3://knative-lambda-dev-state?")
+    assert f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com" in inspected.values()
+
+
+@pytest.mark.long
+def test_adopting_the_defaults_keeps_volumes_and_rabbitmq(project, previous_release):
+    deploy_with(previous_release, project.configure(stores="cluster"))
+    stateful = project.list_stateful()
+
+    project.configure(stores="cluster", defaults="v0.4").up()
+
+    assert project.list_stateful() == stateful
+    assert sum("PersistentVolumeClaim" in urn for urn in stateful) == 2
