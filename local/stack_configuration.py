@@ -20,7 +20,7 @@ _EMULATED_GROUPS: Final = {"registry", "scan", "storage"}
 _EMULATED_KEYS: Final = {
     *("buildExecutorImage", "buildPythonImage", "buildNodejsImage", "buildGoImage", "buildGoRunImage"),
     *("buildImageMirror", "buildReuse", "brokerUri", "serviceSignedPaths"),
-    *("functionArchitecture", "functionClientAddressHeader", "functionDomain"),
+    *("functionArchitecture", "functionClientAddressHeader", "functionDomain", "functionRoles"),
 }
 """Keys of the control plane for something that the emulator replaces or lacks."""
 _INDIRECT_KEYS: Final = {

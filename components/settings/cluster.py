@@ -33,13 +33,13 @@ class KnativeSettings(Group):
     """Whether Knative Eventing runs only the pods that the platform uses.
 
     With `true`, InMemoryChannels, channel-based Brokers, JobSinks and RequestReplies do not work anywhere in
-    the cluster. `kn-lambda env up` and `env new` set it to `true` for a new stack.
+    the cluster.
     """
     probe_milliseconds: int | None = setting(values.within(10, 1000), None)
     """Interval in milliseconds at which Knative's activator probes a starting instance.
 
     On average, a cold start takes up to half of it longer. It has no effect with `knativeManaged: false`, or
-    before Knative 1.21. `kn-lambda env up` and `env new` set it to `50` for a new stack.
+    before Knative 1.21.
 
     Default: Knative's setting, `200`.
     """

@@ -92,13 +92,12 @@ class DeliverySettings(Group):
     `parser.start.reply`.
 
     Functions receive their events in either case. With `false`, each invocation needs fewer deliveries, and
-    is counted from its invocation record. `kn-lambda env up` and `env new` set it to `false` for a new stack.
+    is counted from its invocation record.
     """
     eventing_shared_triggers: bool = setting(values.flag, False, variable="SHARED_TRIGGERS")
     """Whether the control plane has one Trigger for commands and build results, and one for invocations.
 
-    With `false`, each event type has its own Trigger and dispatcher pod. `kn-lambda env up` and `env new` set
-    it to `true` for a new stack.
+    With `false`, each event type has its own Trigger and dispatcher pod.
     """
     eventing_switch: bool = setting(values.flag, False)
     """Whether both delivery modes run, so that a change of `eventingDelivery` loses no event.

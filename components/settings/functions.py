@@ -90,8 +90,7 @@ class FunctionSettings(Group):
     """CPU limit in millicores of functions that do not set their own. A higher limit shortens cold starts.
 
     Up to 1000, it also raises the limits of the platform's containers in Jobs, schedules, replay tests and
-    builds. Requests do not change. The default of `quotaLimitsCores` is adjusted to match. `kn-lambda env up`
-    and `env new` set it to `1000` for a new stack.
+    builds. Requests do not change. The default of `quotaLimitsCores` is adjusted to match.
 
     Default: `500`.
     """
@@ -101,7 +100,6 @@ class FunctionSettings(Group):
     """Default of `spec.scaling.keepWarmSeconds` for web functions outside temporary stages.
 
     Unless it is 0, the defaults of the namespace quota grow by one instance for each of `quotaFunctions`.
-    `kn-lambda env up` and `env new` set it to `300` for a new stack.
     """
     tmp_volume: bool = setting(values.flag, True, variable="FUNCTION_TMP_VOLUME")
     """Whether a function's `/tmp` is a volume, and its root file system is read-only.

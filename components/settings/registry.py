@@ -97,7 +97,7 @@ class RegistrySettings(Group):
     )
     """In-cluster registry only. Minutes after which the image of a build is deleted if nothing uses it.
 
-    0 keeps all images and cached layers. New stacks have 1440. Other registries ignore the key.
+    0 keeps all images and cached layers. Other registries ignore the key.
     """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """ECR only. KMS key that encrypts the repositories.

@@ -323,7 +323,7 @@ class PlatformSettings(Group):
         ]
         problems += [
             f"{key} is stored in plain text; rotate the value and set it with `pulumi config set --secret "
-            f"{key}`"
+            f"{key}`, or with `kn-lambda env config set --secret {key}`"
             for key in texts
             if key in KEYS and KEYS[key].is_secret and key not in outputs
         ]

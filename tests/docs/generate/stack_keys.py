@@ -121,7 +121,7 @@ SECTIONS = (
         "See [Reduce cold starts](../guides/scaling.md#reduce-cold-starts-in-an-environment) for their "
         "cost and their limits.",
     ),
-    Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Shared)"),
+    Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Roles|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
     Section("Invocation history and function logs", "function(Calls|Loki)"),
@@ -274,7 +274,8 @@ def format_key(name: str, key: Key) -> tuple[str, str, str, str]:
     return (
         f"`{name}`",
         overrides.get("Type") or describe_type(key),
-        overrides.get("Default") or describe_default(key),
+        (overrides.get("Default") or describe_default(key))
+        + ("; see [`defaults`](#defaults-by-release)" if name in RELEASE_DEFAULTS[CURRENT_DEFAULTS] else ""),
         description,
     )
 
