@@ -16,7 +16,7 @@ _KEYS: Final = {
 def locate_cluster(resource: pulumi.Resource | None) -> dict[str, Any]:
     """Return the provider arguments that select the cluster. They can be outputs, and None if unset."""
     if resource and (provider := resource.get_provider("kubernetes:core/v1:Namespace")):
-        return {argument: pulumi.get(provider, argument) for argument in _KEYS}
+        return {argument: pulumi.Output.from_input(_read_argument(provider, argument)) for argument in _KEYS}
     config = pulumi.Config("kubernetes")
     return {
         # A kubeconfig can contain credentials.
@@ -25,3 +25,9 @@ def locate_cluster(resource: pulumi.Resource | None) -> dict[str, Any]:
         else config.get(key)
         for argument, key in _KEYS.items()
     }
+
+
+async def _read_argument(provider: pulumi.ProviderResource, argument: str) -> pulumi.Output[str] | None:
+    """Return None for an unset argument. In a preview, the SDK would report it as unknown."""
+    output: pulumi.Output[str] = pulumi.get(provider, argument)
+    return None if await output.future(with_unknowns=True) is None else output

@@ -1,5 +1,6 @@
 """Platform and FunctionComponent inside other programs."""
 
+import contextlib
 import json
 from dataclasses import replace
 
@@ -7,6 +8,7 @@ import pulumi
 import pulumi_aws
 import pulumi_kubernetes
 import pytest
+from pulumi.output import UNKNOWN
 
 from components import component_args
 from components.function import FunctionArgs, FunctionComponent
@@ -14,7 +16,10 @@ from components.platform import Platform
 from components.roles import Roles, RolesArgs
 from components.settings import PlatformSettings, SettingsError
 from components.settings.inputs import OUTPUT_KEYS
-from tests.components.examples import ECR, KEY, PROVIDER, ROLE, UNWATCHED
+from engine import Engine, FileBackend, StackRef
+from engine.kubernetes import KubernetesProviders
+from tests.cluster.release_mirror import write_mirror
+from tests.components.examples import ECR, ELSEWHERE, KEY, PROVIDER, ROLE, UNWATCHED
 from tests.components.pulumi_mocks import declare, environment, parse
 
 to_output = pulumi.Output.from_input
@@ -102,6 +107,24 @@ def test_retained_volumes_are_in_the_cluster_of_the_explicit_provider():
     retained = declare(program, {"kubernetes:context": "first"})["stores-retained"]
 
     assert (retained["kubeconfig"], retained["context"]) == ("own", "second")
+
+
+def test_preview_does_not_need_a_cluster_that_the_update_creates(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("KUBECONFIG", "/nowhere")
+    keys = {**ELSEWHERE, "operators": "all", "operatorsMirror": str(write_mirror(tmp_path / "mirror"))}
+
+    def program():
+        provider = pulumi_kubernetes.Provider("cluster", kubeconfig=to_output(UNKNOWN))
+        create_platform(keys, providers=[provider])
+
+    with contextlib.closing(KubernetesProviders()) as providers:
+        engine = Engine(FileBackend(str(tmp_path)), {"kubernetes": providers})
+        steps = engine.preview(StackRef("own", "dev"), program).steps
+
+    (retained,) = (step.new_inputs for step in steps if step.urn.endswith("operators-retained"))
+    assert not isinstance(retained["kubeconfig"], str)
+    assert "context" not in retained
 
 
 @pytest.mark.parametrize("schedule_image", ["", "sender:1"])
