@@ -243,10 +243,10 @@ TYPES_BY_PARSER: Mapping[object, str] = {
 def render() -> str:
     """Return the page as Markdown."""
     changes = (
-        (f"`{name}`", describe_default(KEYS[name]), *(f"`{row[name]}`" for row in RELEASE_DEFAULTS.values()))
+        (f"`{name}`", *(f"`{row[name]}`" for row in RELEASE_DEFAULTS.values()))
         for name in RELEASE_DEFAULTS[CURRENT_DEFAULTS]
     )
-    headers = ("Key", "Without `defaults`", *(f"`{release}`" for release in RELEASE_DEFAULTS))
+    headers = ("Key", *(f"`{release}`" for release in RELEASE_DEFAULTS))
     blocks = [INTRODUCTION, DEFAULTS, format_table(headers, changes)]
     for section in SECTIONS:
         rows = [format_key(name, key) for name, key in KEYS.items() if re.match(section.keys, name)]
