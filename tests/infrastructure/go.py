@@ -45,8 +45,11 @@ def build(
 
 
 def build_source(target: Path, source: str, workspace: Path, directives: Iterable[str] = ()) -> Path:
-    """Build the text of a main.go unless the target exists, and return the target."""
+    """Build the text of a main.go unless the target was built from it, and return the target."""
+    main = workspace / "main.go"
+    if main.exists() and main.read_text() != source:
+        target.unlink(missing_ok=True)
     if not target.exists():
         workspace.mkdir(parents=True, exist_ok=True)
-        (workspace / "main.go").write_text(source)
+        main.write_text(source)
     return build(target, ".", workspace, directives)

@@ -14,13 +14,15 @@ DEFAULT_FOLDER = Path("~/.cache/pulumi-cli")
 CLI_MODULE, CLI_VERSION = "github.com/pulumi/pulumi/pkg/v3", "v3.274.1"
 PLUGIN_MODULE = "github.com/pulumi/pulumi-kubernetes/provider/v4"
 PLUGIN_VERSION = "v4.0.0-20260115033456-f47bc2d6f199"
+PLUGIN_RELEASE = "4.24.0+f47bc2d6f199"
+"""The version that the plugin reports: the SDK release that its go.mod requires, and its commit."""
 
 # The module lacks the generated schema that its own main package embeds. The Python SDK does not need it.
 _PLUGIN_SOURCE = f"""package main
 
 import "{PLUGIN_MODULE}/pkg/provider"
 
-func main() {{ provider.Serve("kubernetes", "4.34.2", []byte("{{}}"), []byte("{{}}")) }}
+func main() {{ provider.Serve("kubernetes", "{PLUGIN_RELEASE}", []byte("{{}}"), []byte("{{}}")) }}
 """
 
 
