@@ -1,7 +1,7 @@
 """API discovery documents: groups, versions, resources and OpenAPI.
 
-The OpenAPI document is version 3 only. It has names, types and list keys but no descriptions, which is enough
-for `kubectl explain`, `apply` and field validation.
+The OpenAPI documents of version 3 have names, types and list keys but no descriptions, which is enough for
+`kubectl explain`, `apply` and field validation.
 """
 
 import functools
@@ -13,6 +13,14 @@ from local.emulator.objects import Json
 
 VERSION = {"major": "1", "minor": "34", "gitVersion": "v1.34.2+knative-lambda-local", "platform": "local"}
 VERSION |= dict.fromkeys(["gitCommit", "gitTreeState", "buildDate", "goVersion", "compiler"], "")
+OPENAPI_V2 = {
+    "swagger": "2.0",
+    "info": {"title": "Kubernetes", "version": VERSION["gitVersion"]},
+    "paths": {},
+}
+"""A document without schemas. Pulumi's Kubernetes plugin treats a cluster that serves none as unreachable."""
+OPENAPI_V2_PROTOBUF = b"\x0a\x032.0"
+"""The encoding that client-go requests: an `openapi.v2.Document` with only its first field, `swagger`."""
 _VERBS = ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"]
 
 

@@ -102,6 +102,10 @@ class ApiServer(HttpServer):
                 "NotImplemented",
                 "the local platform does not support impersonation (--as); use `kubectl create token`",
             )
+        if (request.method, path) == ("GET", "/openapi/v2"):
+            if "protobuf" in request.headers.get("Accept", ""):
+                return web.Response(body=discovery.OPENAPI_V2_PROTOBUF)
+            return reply(discovery.OPENAPI_V2)
         if (target := Target.of(path)) is None:
             if request.method != "GET" or path not in discovery.documents():
                 raise errors.path_not_found()

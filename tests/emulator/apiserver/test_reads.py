@@ -99,6 +99,7 @@ def test_serves_discovery_and_openapi(api):
     assert {"create", "delete", "get", "list", "patch", "update", "watch"} <= set(resources["pods"]["verbs"])
     assert (resources["pods/log"]["verbs"], resources["namespaces"]["namespaced"]) == (["get"], False)
 
+    assert api.get("/openapi/v2")["swagger"] == "2.0"
     document = api.get(api.get("/openapi/v3")["paths.apis/batch/v1.serverRelativeURL"].partition("?")[0])
     env = next(
         entry for name, entry in document["components.schemas"].items() if name.endswith("v1.Container")
