@@ -81,10 +81,10 @@ class DeploymentEngine(Protocol):
 
         Applying the same program again changes nothing. `expect` is the version that the decision was based
         on. A failed update keeps its finished steps in the state, and the next update resumes from there.
-        `restore` first refreshes the resources, except build Jobs, and reverts external changes.
+        `restore` reverts external changes to all resources except build Jobs.
 
         Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), ResourceGone,
-        DeployFailed and DependencyUnavailable. The Automation API does not report lost resources.
+        DeployFailed and DependencyUnavailable.
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
@@ -122,6 +122,9 @@ class DeploymentEngine(Protocol):
 
     def check(self) -> None:
         """Check that the state backend is reachable. Raises DependencyUnavailable."""
+
+    def remove_abandoned_locks(self) -> None:
+        """Remove the locks of holders that no longer run. Raises DependencyUnavailable."""
 
     def is_unsafe(self) -> bool:
         """Return whether the storage ignores conditional writes, so that only locks protect the state."""

@@ -1,7 +1,9 @@
 """Creates the deployment engine for function stacks from the settings."""
 
+from functools import partial
 from typing import Final
 
+from automation.function_stacks.lock_holders import has_pod_ended
 from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import DeploymentEngine
@@ -33,18 +35,23 @@ def create(settings: AutomationSettings) -> DeploymentEngine:
     }
     if settings.kubeconfig:
         config["kubernetes:kubeconfig"] = settings.kubeconfig
+    client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig or "")), waits=True)
     try:
+        backend = open_backend(settings.backend_url)
+        options = StorageOptions(
+            history_limit=HISTORY_LIMIT,
+            keeps_versions=backend.keeps_versions,
+            has_holder_ended=partial(has_pod_ended, client, settings.namespace),
+        )
+        storage, objects = Storage(backend, options), ObjectClient(client)
         if settings.engine == AUTOMATION_API:
             from automation.adapters.automation_api.engine import AutomationApiEngine
-            from automation.adapters.automation_api.function_stacks import AutomationApiStacks
+            from automation.adapters.automation_api.function_stacks import CLI_VARIABLES, AutomationApiStacks
 
-            engine = AutomationApiEngine(settings.backend_url, passphrase=settings.passphrase)
-            return AutomationApiStacks(engine, settings.project, config)
-        backend = open_backend(settings.backend_url)
+            engine = AutomationApiEngine(
+                settings.backend_url, passphrase=settings.passphrase, variables=CLI_VARIABLES
+            )
+            return AutomationApiStacks(engine, storage, objects, settings.project, config)
     except BackendError as error:
         raise ValueError(f"backend_url: {error}") from error
-    storage = Storage(
-        backend, StorageOptions(history_limit=HISTORY_LIMIT, keeps_versions=backend.keeps_versions)
-    )
-    client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig or "")), waits=True)
-    return FunctionStacks(storage, ObjectClient(client), settings.project, config, backend.is_ordered)
+    return FunctionStacks(storage, objects, settings.project, config, backend.is_ordered)

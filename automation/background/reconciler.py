@@ -61,6 +61,8 @@ class Reconciler:
         """Return the number of reconciled stacks. Raises DependencyUnavailable if listing fails."""
         up_to_date, out_of_date = dict[str, str](), dict[str, str]()
         stacks = list(self._stacks.list_stacks())
+        with Isolated("failed to remove abandoned locks"):
+            self._stacks.remove_abandoned_locks()
         for stack in stacks:
             if should_stop():
                 return 0

@@ -8,7 +8,8 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from automation.function_stacks.steps import name_of
+from automation.function_stacks.objects import uid_of
+from automation.function_stacks.steps import JOB, name_of
 from automation.functions.program import SERVICE_TYPE
 from automation.ports import Snapshot
 from components.declarations import Component, Resource
@@ -24,7 +25,7 @@ VERSIONS: Final = (3, 4)
 CREATING: Final = "creating"
 UPDATING: Final = "updating"
 DELETING: Final = "deleting"
-_STACK: Final = "pulumi:pulumi:Stack"
+STACK_TYPE: Final = "pulumi:pulumi:Stack"
 _PROVIDER: Final = "pulumi:providers:kubernetes"
 _PULUMI_VERSION: Final = "v3.272.0"
 """The Pulumi version that is recorded in the manifest of a new state."""
@@ -35,6 +36,27 @@ _UNCONFIRMED: Final = "knative-lambda-unconfirmed"
 """Metadata keys for the attributes `has_unrecorded_changes` and `unconfirmed`."""
 _MESSAGE: Final = "knative-lambda-message"
 """Metadata key for the message of the last update."""
+OBJECT_VERSIONS: Final = "object_versions"
+"""Output with the version of each object at the time when the Automation API replaced the outputs.
+
+Pulumi records each step separately, and drops unknown metadata. Only this output shows that an update stopped
+between two steps.
+"""
+
+
+def version_of(recorded: Json) -> str:
+    """Return a string that changes whenever an object is written or replaced."""
+    return f"{uid_of(recorded)}/{recorded['outputs'].get('metadata', {}).get('resourceVersion')}"
+
+
+def drop_missing_dependencies(resources: list[Json]) -> list[Json]:
+    """Keep only the dependencies on earlier resources. Pulumi rejects a state that has others."""
+    earlier = set[str]()
+    for resource in resources:
+        if resource.get("dependencies"):
+            resource["dependencies"] = [urn for urn in resource["dependencies"] if urn in earlier]
+        earlier.add(resource["urn"])
+    return resources
 
 
 class Checkpoint:
@@ -62,6 +84,8 @@ class Checkpoint:
         self.version = checkpoint_version(data) if data and resources else ""
         """Changes with each write. Empty if nothing is deployed."""
         self.outputs: Mapping[str, Any] = {}
+        self.object_versions: str | None = None
+        """The output OBJECT_VERSIONS. It is not in `outputs`, and `encode` does not write it."""
         self.objects: dict[str, Json] = {}
         """Pulumi's records of the objects, by their names in their components."""
         self.pending: dict[str, tuple[str, Json]] = {
@@ -72,8 +96,9 @@ class Checkpoint:
         self._components: dict[str, Json] = {}
         self._providers: list[Json] = []
         for entry in resources:
-            if entry["type"] == _STACK:
-                self.outputs = entry.get("outputs") or {}
+            if entry["type"] == STACK_TYPE:
+                self.outputs = outputs = entry.get("outputs") or {}
+                self.object_versions = outputs.pop(OBJECT_VERSIONS, None)
             elif entry["type"] == _PROVIDER:
                 self._providers.append({**entry, "inputs": {**entry.get("inputs", {}), **self._config}})
             elif entry.get("custom"):
@@ -85,10 +110,27 @@ class Checkpoint:
         """The lease of the process that is changing the objects, or None."""
         self.has_unrecorded_changes = bool(self._metadata.get(_UNRECORDED))
         """Whether an update has changed objects but has not replaced the outputs yet."""
+        self._read_pulumi_markers()
         self.is_unfinished = bool(self.has_unrecorded_changes or self.pending or self.worker)
         """Whether an update had started but not succeeded when the checkpoint was written."""
         self.unconfirmed: list[Json] = self._metadata.get(_UNCONFIRMED) or []
         """Requests that may still create an object, each with its `resource` and its expiry `until`."""
+
+    def _read_pulumi_markers(self) -> None:
+        """Convert what an unfinished update by Pulumi leaves to pending operations and unrecorded changes."""
+        for name, recorded in self.objects.items():
+            for marker, kind in (("pendingReplacement", DELETING), ("initErrors", UPDATING)):
+                if recorded.pop(marker, None):
+                    self.pending.setdefault(name, (kind, recorded))
+        if self.object_versions is None and (self.outputs or _MESSAGE in self._metadata):
+            return
+        versions = json.loads(self.object_versions or "{}")
+        current = {name: version_of(recorded) for name, recorded in self.objects.items()}
+        self.has_unrecorded_changes |= not versions.items() <= current.items()
+        for name, recorded in self.objects.items():
+            # The result of a Job that the outputs do not describe is discarded, so it must not be reused.
+            if recorded["type"] == JOB and not versions.get(name, "").startswith(uid_of(recorded)):
+                self.pending[name] = DELETING, recorded
 
     def snapshot(self) -> Snapshot:
         """Return the caller-visible state of the stack."""
@@ -136,7 +178,7 @@ class Checkpoint:
 
         Other objects keep their previous parent component.
         """
-        root = self._entry(_STACK, f"{self._stack.project}-{self._stack.name}")
+        root = self._entry(STACK_TYPE, f"{self._stack.project}-{self._stack.name}")
         resources = [{**root, "custom": False, "outputs": self.outputs}, *self._providers]
         parents = dict(self._components)
         placements: dict[str, Json] = {}
@@ -171,7 +213,7 @@ class Checkpoint:
                 "magic": hashlib.sha256(_PULUMI_VERSION.encode()).hexdigest(),
                 "version": _PULUMI_VERSION,
             },
-            "resources": resources,
+            "resources": drop_missing_dependencies(resources),
             "metadata": metadata,
         }
         latest.pop("pending_operations", None)

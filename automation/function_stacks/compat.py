@@ -45,10 +45,10 @@ def lease_seconds(lease: Mapping[str, Any]) -> float:
 def is_created_from(live: Mapping[str, Any], declared: Mapping[str, Any], field_manager: str) -> bool:
     """Whether `field_manager` created an object from a declaration, judging by the metadata of both.
 
-    Version 0.2.0 and earlier recorded pending operations without an update ID.
+    Pulumi, like version 0.2.0 and earlier, records pending operations without an update ID. Its provider
+    appends a random suffix to the manager's name.
     """
     has_manager = any(
-        entry.get("manager") == field_manager and entry.get("operation") == "Update"
-        for entry in live.get("managedFields") or ()
+        entry.get("manager", "").startswith(field_manager) for entry in live.get("managedFields") or ()
     )
     return has_manager and (declared.get("labels") or {}).items() <= (live.get("labels") or {}).items()

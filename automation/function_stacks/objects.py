@@ -153,6 +153,16 @@ class ObjectClient:
                 if not self.is_replaced(recorded):
                     raise
 
+    def delete_and_wait(self, recorded: Json) -> None:
+        """Delete an object of a locked stack, and wait until its name is free."""
+        self.delete(recorded, Writer(update_id="", confirm=lambda: None))
+        for pause in _DELETION_WAIT_PAUSES:
+            if not self.exists(recorded):
+                return
+            self._system.sleep(pause)
+        target = f"{recorded['inputs']['kind']} {recorded['inputs']['metadata']['name']}"
+        raise ObjectRequestFailed(f"{target} is still terminating; check its finalizers", is_unavailable=True)
+
     def exists(self, recorded: Json) -> bool:
         """Return whether the recorded object exists and has not been replaced."""
         live = self.live(recorded["inputs"])

@@ -42,7 +42,56 @@ ABANDONED_LOCK_SECONDS: Final = 900.0
 """Age at which a Pulumi lock counts as abandoned. Locks are not renewed, and updates take seconds."""
 
 
-class FunctionStacks:
+class StoredStacks:
+    """The operations of a DeploymentEngine that change no stack. Both engines share them."""
+
+    def __init__(
+        self, storage: Storage, objects: ObjectClient, project: str, config: Mapping[str, str]
+    ) -> None:
+        self._storage = storage
+        self._objects = objects
+        self._project = project
+        self._config = config
+        self._system = storage.system
+
+    def outputs(self, stack: str) -> Snapshot:
+        with translate_errors(stack):
+            return self._read(StackRef(self._project, stack)).snapshot()
+
+    def drift(self, stack: str) -> tuple[Step, ...]:
+        steps = []
+        with translate_errors(stack):
+            for recorded in self._read(StackRef(self._project, stack)).objects.values():
+                if recorded["type"] == JOB:
+                    continue
+                live = self._objects.live(recorded["inputs"])
+                if live is None:
+                    steps.append(step_of("delete", recorded))
+                elif changed := self._objects.drifted_fields(recorded, live):
+                    steps.append(step_of("update", recorded, changed))
+        return tuple(steps)
+
+    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
+        with translate_errors("*"):
+            for entry in self._storage.iter_stacks(self._project, prefix, after):
+                yield StackEntry(entry.name, entry.mark)
+
+    def check(self) -> None:
+        with translate_errors("*"):
+            self._storage.check()
+
+    def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
+        with self._storage.annotate_errors(ref):
+            return Checkpoint(ref, self._config, self._storage.load(ref, fresh=not is_held), self._system)
+
+    def _unlock_abandoned(self, ref: StackRef) -> bool:
+        """Remove the locks of killed holders, which would block the function. Return whether it had any."""
+        if count := self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
+            _LOG.warning("removing a stale stack lock", extra={"kl_stack": ref.name})
+        return bool(count)
+
+
+class FunctionStacks(StoredStacks):
     """The stacks of one project. See DeploymentEngine.
 
     `config` is the Pulumi configuration, for other tools that update a stack. `is_ordered` returns whether
@@ -57,18 +106,10 @@ class FunctionStacks:
         config: Mapping[str, str],
         is_ordered: Callable[[], bool | None] = lambda: True,
     ) -> None:
-        self._storage = storage
-        self._objects = objects
-        self._project = project
-        self._config = config
+        super().__init__(storage, objects, project, config)
         self._is_ordered = is_ordered
-        self._system = storage.system
         self._stack_mutexes = StackMutexes(storage.system)
         self._holder = f"replica-{storage.system.uuid()}"
-
-    def outputs(self, stack: str) -> Snapshot:
-        with translate_errors(stack):
-            return self._read(StackRef(self._project, stack)).snapshot()
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
@@ -88,19 +129,6 @@ class FunctionStacks:
             state = self._read(StackRef(self._project, stack))
         return tuple(planned_step.step for planned_step in plan_steps(state.objects, program.components))
 
-    def drift(self, stack: str) -> tuple[Step, ...]:
-        steps = []
-        with translate_errors(stack):
-            for recorded in self._read(StackRef(self._project, stack)).objects.values():
-                if recorded["type"] == JOB:
-                    continue
-                live = self._objects.live(recorded["inputs"])
-                if live is None:
-                    steps.append(step_of("delete", recorded))
-                elif changed := self._objects.drifted_fields(recorded, live):
-                    steps.append(step_of("update", recorded, changed))
-        return tuple(steps)
-
     def remove(self, stack: str, *, expect: str) -> None:
         def change(ref: StackRef) -> str:
             state = self._read_for_update(ref, expect)
@@ -114,14 +142,8 @@ class FunctionStacks:
 
         self._run_exclusively(stack, change)
 
-    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
-        with translate_errors("*"):
-            for entry in self._storage.iter_stacks(self._project, prefix, after):
-                yield StackEntry(entry.name, entry.mark)
-
-    def check(self) -> None:
-        with translate_errors("*"):
-            self._storage.check()
+    def remove_abandoned_locks(self) -> None:
+        """Do nothing, because leases expire. An update removes an abandoned lock if it finds one."""
 
     def is_unsafe(self) -> bool:
         return self._is_ordered() is False
@@ -130,20 +152,11 @@ class FunctionStacks:
         del grace_seconds  # there are no background operations
         self._objects.close()
 
-    def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
-        with self._storage.annotate_errors(ref):
-            return Checkpoint(ref, self._config, self._storage.load(ref, fresh=not is_held), self._system)
-
     def _read_for_update(self, ref: StackRef, expect: str) -> Checkpoint:
         """Return the expected version of the state, unless another process holds the stack."""
         state = self._read(ref, is_held=True)
-        if state.version != expect:
-            raise StackMoved(f"stack {ref.name} was modified concurrently by another process")
         # `_stack_mutexes` excludes this process's threads
-        if state.worker and state.worker["host"] != self._holder:
-            age = self._storage.age(ref)
-            if age is not None and age < lease_seconds(state.worker):
-                raise StackBusy(f"stack {ref.name} is being updated by another process")
+        require_updatable(self._storage, ref, state, expect, self._holder)
         state.worker = None
         return state
 
@@ -194,12 +207,21 @@ class FunctionStacks:
                         version = change(ref)
                     break
                 except ConcurrentUpdateError:
-                    if is_last_attempt or not self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
+                    if is_last_attempt or not self._unlock_abandoned(ref):
                         raise
-                    # The lock's holder was killed. Without this, the function would be blocked until an
-                    # operator removes the lock.
-                    _LOG.warning("removing a stale stack lock", extra={"kl_stack": stack})
         return version
+
+
+def require_updatable(
+    storage: Storage, ref: StackRef, state: Checkpoint, expect: str, holder: str = ""
+) -> None:
+    """Raise StackMoved if the state has another version, and StackBusy if another holder has a lease."""
+    if state.version != expect:
+        raise StackMoved(f"stack {ref.name} was modified concurrently by another process")
+    if state.worker and state.worker["host"] != holder:
+        age = storage.age(ref)
+        if age is not None and age < lease_seconds(state.worker):
+            raise StackBusy(f"stack {ref.name} is being updated by another process")
 
 
 @contextlib.contextmanager

@@ -41,6 +41,10 @@ _MAX_DELAY_SECONDS: Final = 2.0
 """Maximum seconds between two checks of a held lock. Each check is one listing."""
 
 
+HolderCheck = Callable[[Mapping[str, Any]], bool]
+"""Returns whether the holder that a lock file describes is known to have ended."""
+
+
 def _never() -> bool:
     return False
 
@@ -177,18 +181,22 @@ def break_all(backend: Backend, stack: StackRef) -> int:
     return len(names)
 
 
-def break_abandoned(backend: Backend, stack: StackRef, older_than_seconds: float) -> int:
+def break_abandoned(
+    backend: Backend, stack: StackRef, older_than_seconds: float, has_ended: HolderCheck = lambda _: False
+) -> int:
     """Delete the locks of holders that are no longer running, and return how many were deleted.
 
     A lock is abandoned in any of these cases:
-    - Its holder was a process on this host that has exited.
+    - Its holder was a process on this host that has exited, or `has_ended` returns True for it.
     - It is older than its lease, and its holder is not known to be running.
     - It is older than `older_than_seconds`.
 
     An empty or corrupt file has a lease of 60 seconds, because its writer was killed or lost power.
     """
     abandoned = [
-        name for name in _names(backend, stack) if _is_abandoned(backend, stack, name, older_than_seconds)
+        name
+        for name in _names(backend, stack)
+        if _is_abandoned(backend, stack, name, older_than_seconds, has_ended)
     ]
     for name in abandoned:
         backend.delete(f"{stack.locks_folder}/{name}")
@@ -200,18 +208,20 @@ def _names(backend: Backend, stack: StackRef) -> list[str]:
     return [name for name in backend.list(stack.locks_folder) if not name.endswith(ATTRS_SUFFIX)]
 
 
-def _is_abandoned(backend: Backend, stack: StackRef, name: str, older_than_seconds: float) -> bool:
+def _is_abandoned(
+    backend: Backend, stack: StackRef, name: str, older_than_seconds: float, has_ended: HolderCheck
+) -> bool:
     if name in _OWN_LOCKS:
         return False
     key = f"{stack.locks_folder}/{name}"
-    lease = _lease_seconds(backend.read(key) or b"")
+    lease = _lease_seconds(backend.read(key) or b"", has_ended)
     if not lease:
         return True
     age = backend.age(key)
     return age is not None and age > min(older_than_seconds, lease)
 
 
-def _lease_seconds(content: bytes) -> float:
+def _lease_seconds(content: bytes, has_ended: HolderCheck) -> float:
     """Return how long a lock stays valid after its last renewal, or 0 if its holder has exited."""
     try:
         lock = json.loads(content)
@@ -219,7 +229,7 @@ def _lease_seconds(content: bytes) -> float:
         return LEASE_SECONDS
     try:
         is_alive = _is_holder_alive(lock) if lock["hostname"] == socket.gethostname() else None
-        if is_alive is False:
+        if is_alive is False or (is_alive is None and has_ended(lock)):
             return 0.0
         # The lease of a running process never counts as expired, because the clock may have been set forward.
         return math.inf if is_alive else float(lock.get(_LEASE_FIELD, math.inf))

@@ -54,6 +54,8 @@ class StorageOptions:
     """Environment of history entries, such as `git.head`."""
     keeps_versions: Callable[[], bool] = lambda: False
     """Whether the storage is versioned. If so, no history and no backups are written."""
+    has_holder_ended: locks.HolderCheck = lambda _: False
+    """Recognizes abandoned locks of other hosts before they expire."""
 
 
 PULUMI_DEFAULTS: Final = StorageOptions()
@@ -163,7 +165,7 @@ class Storage:
 
     def cancel_abandoned(self, stack: StackRef, older_than_seconds: float) -> int:
         """Delete the locks of operations that are no longer running, and return the count."""
-        return locks.break_abandoned(self.backend, stack, older_than_seconds)
+        return locks.break_abandoned(self.backend, stack, older_than_seconds, self._options.has_holder_ended)
 
     def load(self, stack: StackRef, *, fresh: bool = False) -> bytes | None:
         """Return the uncompressed checkpoint, or None if the stack does not exist.

@@ -80,6 +80,18 @@ def test_preview_refresh_is_not_saved(engine, world, stack):
     assert engine.export(stack) == before
 
 
+@pytest.mark.parametrize("operation", ["refresh", "destroy"])
+def test_preview_only_changes_nothing(operation, engine, world, stack):
+    engine.up(stack, thing(value=1))
+    world.edit("a", value=5)
+    before = engine.export(stack)
+
+    result = getattr(engine, operation)(stack, options=Options(preview_only=True))
+
+    assert {"refresh": "update", "destroy": "delete"}[operation] in result.changes
+    assert (engine.export(stack), len(world.resources)) == (before, 1)
+
+
 def test_preview_rejects_stale_version(engine, stack):
     engine.up(stack, thing())
 

@@ -7,17 +7,21 @@ its own session, and a `Cancellation` stops it.
 
 import os
 import queue
+import shutil
 import signal
 import subprocess
 import threading
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Final
 
 from pulumi.automation import CommandResult, InvalidVersionError, OnOutput, PulumiCommand
 from pulumi.automation.errors import create_command_error
+from semver import VersionInfo
 
+from components.declarations import sdk_version
 from engine.cancellation import Cancellation
 
 INTERRUPT_INTERVAL_SECONDS: Final = 0.5
@@ -25,6 +29,8 @@ INTERRUPT_INTERVAL_SECONDS: Final = 0.5
 MAX_INTERRUPTS: Final = 20
 """The CLI is killed if it still runs after this number of interrupts."""
 
+_MINIMUM_VERSION: Final = (3, 206, 0)
+"""Earlier releases cannot stream their events over gRPC."""
 _PASSPHRASES: Final = frozenset({"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"})
 
 
@@ -35,7 +41,7 @@ class CliMissing(ValueError):
 def find() -> PulumiCommand:
     """Return the CLI on the PATH. Raises CliMissing."""
     try:
-        return PulumiCommand()
+        return PulumiCommand(version=VersionInfo(*_MINIMUM_VERSION))
     except FileNotFoundError as error:
         raise CliMissing(
             "engine 'automation-api' requires the Pulumi CLI, but `pulumi` was not found on the PATH. "
@@ -49,6 +55,27 @@ def find() -> PulumiCommand:
             f"cannot use the `pulumi` on the PATH: {error}. Install the version that matches the SDK "
             "(pulumi.automation.PulumiCommand.install), or set the engine to embedded"
         ) from error
+
+
+def find_plugin_folder() -> Path:
+    """Return the folder in which the user's CLI installs plugins."""
+    return Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser() / "plugins"
+
+
+def check_installation() -> None:
+    """Raise CliMissing, with what to install, unless this machine has the CLI and the Kubernetes plugin."""
+    steps = []
+    if shutil.which("pulumi"):
+        find()
+    else:
+        steps.append("install Pulumi's CLI (https://www.pulumi.com/docs/install/), and add it to the PATH")
+    plugin = find_plugin_folder() / f"resource-kubernetes-v{sdk_version()}"
+    if not (plugin.is_dir() or shutil.which("pulumi-resource-kubernetes")):
+        steps.append(f"run `pulumi plugin install resource kubernetes {sdk_version()}`")
+    if steps:
+        raise CliMissing(
+            f"engine 'automation-api' needs Pulumi's CLI and its Kubernetes plugin; {'; then '.join(steps)}"
+        )
 
 
 class StoppableCommand(PulumiCommand):

@@ -28,6 +28,10 @@ _CHECKPOINT_REJECTED: Final = re.compile(
     r"unsupported features?|deployment schema version|from a different stack|invalid character|"
     r"does not belong to|refusing to proceed"
 )
+_UNANSWERED: Final = re.compile(
+    r"connection (refused|reset|lost)|\bEOF\b|timed out|i/o timeout|Timeout|deadline exceeded|unreachable|"
+    r"code = Unavailable|Internal error occurred|unable to handle the request|etcdserver:|exited prematurely"
+)
 _WARNING: Final = re.compile(r"^warning: (.+)$", re.MULTILINE)
 _STDERR: Final = re.compile(r"\n stderr: (.*)\Z", re.DOTALL)
 _STDOUT: Final = re.compile(r"\n stdout: (.*)\n stderr: ", re.DOTALL)
@@ -71,6 +75,11 @@ def translate_update_error(
         return general
     messages = diagnostics or (error_text(error),)
     return UpdateFailed(f"{operation} of {stack} failed: {messages[0]}", messages)
+
+
+def is_unanswered(error: UpdateFailed) -> bool:
+    """Return whether the plugin or the API server failed, so that a failed step may have taken effect."""
+    return isinstance(error, UpdateCanceled) or any(map(_UNANSWERED.search, error.diagnostics))
 
 
 def parse_warnings(stderr: str) -> tuple[str, ...]:

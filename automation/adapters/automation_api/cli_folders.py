@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 
 import yaml
 
+from automation.adapters.automation_api.cli import find_plugin_folder
 from engine.stacks import Stacks
 from kn_common.state_storage.stack_names import StackRef
 
@@ -22,7 +23,7 @@ class Home:
         self._reader = reader
         self._folder = TemporaryDirectory(prefix="pulumi-home-", ignore_cleanup_errors=True)
         self.path = Path(self._folder.name)
-        user_plugins = Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser() / "plugins"
+        user_plugins = find_plugin_folder()
         user_plugins.mkdir(parents=True, exist_ok=True)
         (self.path / "plugins").symlink_to(user_plugins.resolve())
 

@@ -74,7 +74,7 @@ class OperationRequest:
     @property
     def name(self) -> str:
         """Name of the operation in history and messages."""
-        return "update" if self.operation == "up" else self.operation
+        return "update" if self.operation == "up" else self.operation.removeprefix("preview_")
 
 
 class AutomationApiEngine:
@@ -82,11 +82,18 @@ class AutomationApiEngine:
 
     `passphrase` encrypts the secrets in the state. It is set only in the environment of CLI processes.
     `parallel` is the maximum number of resources that one operation processes concurrently. Engines may share
-    `workers`, which the caller must then close. `close` stops running operations.
+    `workers`, which the caller must then close. `close` stops running operations. `variables` are added to
+    the environment of the CLI and its plugins.
     """
 
     def __init__(
-        self, backend_url: str, *, passphrase: str = "", parallel: int = 16, workers: Workers | None = None
+        self,
+        backend_url: str,
+        *,
+        passphrase: str = "",
+        parallel: int = 16,
+        workers: Workers | None = None,
+        variables: Mapping[str, str] | None = None,
     ) -> None:
         self._owns_workers = workers is None
         self._workers = workers or Workers(cli.find())
@@ -97,6 +104,7 @@ class AutomationApiEngine:
         self._home = Home(self._reader)
         self._passphrase = passphrase
         self._parallel = parallel
+        self._variables = variables or {}
         self._stack_mutexes = StackMutexes()
         self._running = RunningOperations()
 
@@ -169,7 +177,7 @@ class AutomationApiEngine:
     ) -> UpdateResult:
         self._require_stack(stack)
         call = OperationRequest(
-            operation="refresh",
+            operation="preview_refresh" if options.preview_only else "refresh",
             stack=stack,
             config=config,
             secret_config=secret_config,
@@ -196,7 +204,7 @@ class AutomationApiEngine:
         if expect is not None and program is None:
             program = _empty_program  # with a program, the version is checked under the CLI's lock
         call = OperationRequest(
-            operation="destroy",
+            operation="preview_destroy" if options.preview_only else "destroy",
             stack=stack,
             program=program,
             config=config,
@@ -386,13 +394,15 @@ class AutomationApiEngine:
     ) -> CommandResult:
         command = StoppableCommand(self._workers.command, stop)
         try:
-            return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
+            with self._workers.slots:
+                return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
         except CommandError as error:
             raise cli_errors.translate_error(error, operation_name, str(stack)) from error
 
     def _environment(self, url: str) -> dict[str, str]:
         # Pass the current environment, because a worker only inherits the environment at startup.
         return {
+            **self._variables,
             **inherited_environment(),
             "PULUMI_HOME": str(self._home.path),
             "PULUMI_BACKEND_URL": url,

@@ -21,7 +21,7 @@ def is_shown_in_plan(metadata: Mapping[str, Any]) -> bool:
     """
     state = metadata["new"] or metadata["old"]
     is_program_resource = bool(state.get("custom")) and not metadata["type"].startswith(_PULUMI_TYPE_PREFIX)
-    return is_program_resource and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
+    return is_program_resource and bool(metadata.get("logical")) and metadata["op"] not in _UNCHANGED
 
 
 def to_plan_step(metadata: Mapping[str, Any]) -> Step:

@@ -36,7 +36,8 @@ class Workers:
         self.command = command
         self._idle: list[_Process] = []
         self._lock = threading.Lock()
-        self._slots = threading.Semaphore(MAX_WORKERS)
+        self.slots = threading.Semaphore(MAX_WORKERS)
+        """Limits the number of CLI processes. Commands that need no worker take a slot too."""
 
     def __call__(self, order: WorkerRequest, on_event: EventSink, cancellation: Cancellation) -> None:
         """Run the request in a worker. Raises CommandError, or EngineError if the worker failed.
@@ -44,7 +45,7 @@ class Workers:
         A worker is not reused after a failure, because the SDK leaks threads and event loops.
         """
         payload = serialize(order)
-        with self._slots:
+        with self.slots:
             process = self._acquire()
             try:
                 process.run((payload, self.command), on_event, cancellation)

@@ -46,7 +46,7 @@ class WorkerRequest:
     """An operation's name, its stack, and its arguments for the Automation API."""
 
     operation: str
-    """`up`, `preview`, `refresh` or `destroy`."""
+    """`up`, `preview`, `refresh`, `destroy`, `preview_refresh` or `preview_destroy`."""
     stack: str
     """Fully qualified name of an existing stack."""
     work_dir: str

@@ -13,6 +13,7 @@ from pulumi_kubernetes.core.v1 import ConfigMap
 
 from automation.adapters import engine_factory
 from automation.adapters.automation_api import (
+    cli,
     cli_errors,
     engine_events,
     plan_steps,
@@ -23,7 +24,7 @@ from automation.adapters.automation_api.worker_requests import deserialize, seri
 from automation.errors import DependencyUnavailable
 from automation.functions.program import PLACEMENT, TENANT_ISOLATION
 from automation.ports import StackMoved
-from components.declarations import Program
+from components.declarations import Program, sdk_version
 from components.engines import AUTOMATION_API, EMBEDDED
 from engine import Engine, FileBackend, StackRef, errors
 from engine.cancellation import Cancellation
@@ -69,6 +70,25 @@ def test_invalid_engine_settings_fail_with_hint(wrong, problem, monkeypatch, tmp
     monkeypatch.setenv("PATH", str(tmp_path))
     with expect_error(problem, ValueError):
         engine_factory.create(settings(**wrong))
+
+
+@cases(
+    ("", "", "install Pulumi's CLI…; then run `pulumi plugin install resource kubernetes 4."),
+    ("3.125.0", sdk_version(), "3.206.0…3.125.0"),
+    ("3.274.1", "4.0.0", f"plugin; run `pulumi plugin install resource kubernetes {sdk_version()}`"),
+    ("3.274.1", sdk_version(), ""),
+)
+def test_installation_check_names_what_is_missing(
+    cli_version, plugin_version, problem, monkeypatch, tmp_path
+):
+    for name in ("PATH", "PULUMI_HOME"):
+        monkeypatch.setenv(name, str(tmp_path))
+    (tmp_path / f"plugins/resource-kubernetes-v{plugin_version}").mkdir(parents=True)
+    if cli_version:
+        (tmp_path / "pulumi").write_text(f"#!/bin/sh\necho v{cli_version}\n")
+        (tmp_path / "pulumi").chmod(0o755)
+    with expect_error(problem, cli.CliMissing):
+        cli.check_installation()
 
 
 def test_pulumi_engine_is_loaded_lazily(tmp_path, monkeypatch):
