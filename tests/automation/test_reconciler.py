@@ -11,6 +11,7 @@ from automation.events.model import FunctionId
 from automation.functions.inputs import RolloutObserved
 from components.settings.functions import FunctionSettings
 from kn_common.kubernetes_client.rest import ApiError, Unreachable
+from tests.automation.conftest import each_engine
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases
 
@@ -51,6 +52,7 @@ def running(world):
     return world
 
 
+@each_engine
 def test_an_interrupted_deletion_is_finished(running):
     kill_after(running, "delete", "Trigger", running.delete())
     assert (running.describe()["phase"], "Service" in running.cluster.kinds()) == ("deleted", True)
@@ -58,17 +60,20 @@ def test_an_interrupted_deletion_is_finished(running):
     assert reconcile(running) == 0
 
 
+@each_engine
 def test_restore_after_interrupted_deletion_recreates_objects(running):
     kill_after(running, "delete", "Service", running.delete())
     running.do(running.rollback("1"))
     assert running.cluster.kinds() == RUNNING
 
 
+@each_engine
 def test_deletes_object_from_interrupted_update(running):
     kill_after(running, "create", "PingSource", running.function_deploy(image=IMAGE, configuration=SCHEDULED))
     assert (reconcile(running), running.cluster.kinds()) == (1, RUNNING)
 
 
+@each_engine
 def test_reverts_change_when_later_object_is_rejected(running):
     running.cluster.reject("create", "PingSource")
     with pytest.raises(DeployFailed, match="cannot create PingSource"):
@@ -77,11 +82,13 @@ def test_reverts_change_when_later_object_is_rejected(running):
     assert (reconcile(running), running.container()["image"]) == (1, IMAGE)
 
 
+@each_engine
 def test_cleans_up_interrupted_first_deployment(world):
     kill_after(world, "create", "Service", world.function_deploy(image=IMAGE))
     assert (reconcile(world), world.cluster.kinds()) == (1, [])
 
 
+@each_engine
 def test_recreates_deleted_build_job(world):
     job = world.start().fields["job_name"]
     kill_after(world, "delete", "Job", world.build_start(force=True))
@@ -95,6 +102,7 @@ def test_recreates_missing_replay_test_job(running):
     assert (reconcile(running), set(running.jobs.all)) == (1, jobs)
 
 
+@each_engine
 def test_unrecorded_public_revision_gets_no_traffic(make_world):
     world = make_world(functions=FunctionSettings(domain="fn.example.com"))
     public = Configuration(http=True, public=Public())
@@ -112,6 +120,7 @@ def test_unrecorded_public_revision_gets_no_traffic(make_world):
     assert (world.recorded.rollout, "traffic" in world.cluster.the("Service")["spec"]) == (None, False)
 
 
+@each_engine
 def test_canary_without_service_is_not_ready(running):
     running.specify(image=OTHER_IMAGE, canary=(10,))
     running.cluster.objects = {
@@ -138,6 +147,7 @@ def test_deletion_keeps_context_of_other_replica(running):
     assert running.contexts() == [key]
 
 
+@each_engine
 def test_failed_recovery_is_retried_and_logged(running, caplog):
     running.cluster.reject("delete", "Trigger")
     with pytest.raises(DeployFailed):

@@ -24,10 +24,13 @@ from components.manifests.function import NUMBER, ROLLOUT
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
+from tests.automation.conftest import each_engine
 from tests.automation.factories import approving
 from tests.automation.fakes import raise_unavailable
 from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
+
+pytestmark = each_engine
 
 IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
 SANDBOX = TenantSettings(placement='{"*": {"runtimeClassName": "gvisor"}}')

@@ -32,11 +32,13 @@ class _Pending(NamedTuple):
     plan_id: str
 
 
-def play(sequence, length=None, *, dry_runs=True, after_command=lambda command, world: None):
+def play(
+    sequence, length=None, *, dry_runs=True, after_command=lambda command, world: None, create_world=World
+):
     """Run up to `length` commands of a sequence. Those that make no sense at their turn are skipped."""
     played = []
     with Scheduler(0) as scheduler, collect_logged_errors() as errors:
-        checker = Checker(scheduler, dry_runs)
+        checker = Checker(scheduler, dry_runs, create_world)
         try:
             for command in sequence:
                 if len(played) != length and checker.allows(command):
@@ -55,9 +57,9 @@ def play(sequence, length=None, *, dry_runs=True, after_command=lambda command, 
 
 
 class Checker:
-    def __init__(self, scheduler, dry_runs):
+    def __init__(self, scheduler, dry_runs, create_world):
         self.model, self._dry_runs = Model(), dry_runs
-        self.world = World(scheduler, self.model.environment)
+        self.world = create_world(scheduler, self.model.environment)
         self._pending, self._last_event = {}, None
         self._is_reconciled = True
         self._restarted, self._rotated = Counter(), Counter()

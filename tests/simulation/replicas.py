@@ -64,10 +64,16 @@ class Backends:
         """Return the dependencies of a replica that runs in this process."""
         return _connect(self, process)
 
+    def create_stacks(self, storage, api, process):
+        return FunctionStacks(storage, ObjectClient(api, process), self.settings.project, {})
+
+    def read_checkpoint(self, stack):
+        return self.bucket.get(stack.checkpoint_key)
+
     def read_stack(self, function):
         """Return a function's checkpoint and record as they are stored now."""
         stack = StackRef(self.settings.project, function.stack)
-        data = self.bucket.get(stack.checkpoint_key)
+        data = self.read_checkpoint(stack)
         if function not in self._parsed or self._parsed[function][0] is not data:
             checkpoint = Checkpoint(stack, {}, data)
             state = checkpoint.snapshot().state() or FunctionState(function=function)
@@ -163,7 +169,7 @@ def _connect(platform, process):
         system=process,
         clock=process.now,
         wrappers=WRAPPERS,
-        stacks=FunctionStacks(storage, ObjectClient(api, process), settings.project, {}),
+        stacks=platform.create_stacks(storage, api, process),
         store=platform.store.client(network),
         objects=platform.objects,
         images=cluster.images,

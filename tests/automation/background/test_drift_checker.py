@@ -13,6 +13,7 @@ from automation.periodic.task_leases import Position
 from components.settings.drift import DriftSettings
 from kn_common.system import REAL
 from tests.automation import factories
+from tests.automation.conftest import each_engine
 from tests.automation.fakes import raise_unavailable
 from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.outbox_harness import EmittingWorld, validated_data
@@ -50,6 +51,7 @@ def emitted(world, *words):
     return [validated_data(event) for event in world.broker.events if event["type"].endswith(words)]
 
 
+@each_engine
 async def test_ignores_expired_job_and_deleted_function(world):
     remove(world, "Job")
     before, checking = world.snapshot_all(), checker(world, "all")
@@ -60,6 +62,7 @@ async def test_ignores_expired_job_and_deleted_function(world):
     assert (checking.run_once(), nonzero_counts(checking)) == (0, {})
 
 
+@each_engine
 async def test_drift_is_reported_until_restored(world):
     before, checking = copy.deepcopy(world.cluster.objects), checker(world, "Trigger")
     remove(world, "ConfigMap")
@@ -83,6 +86,7 @@ async def test_drift_is_reported_until_restored(world):
 
 
 @cases(["Trigger", "Service"], ["all"])
+@each_engine
 async def test_repairs_drift_of_configured_kinds(heals, world):
     world.cluster.the("Trigger")["spec"]["broker"] = "another"
     remove(world, "Service")
@@ -97,6 +101,7 @@ async def test_repairs_drift_of_configured_kinds(heals, world):
     assert [data.get("healed") for data in emitted(world, "drifted", "restored")] == [None, True]
 
 
+@each_engine
 async def test_failed_repair_is_counted_and_retried(world):
     remove(world, "Trigger")
     world.cluster.reject("create", "Trigger")
@@ -111,6 +116,7 @@ async def test_failed_repair_is_counted_and_retried(world):
     )
 
 
+@each_engine
 async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
@@ -120,6 +126,7 @@ async def test_drift_found_during_an_update_is_ignored(world):
     assert world.recorded.drift is None
 
 
+@each_engine
 async def test_two_replicas_emit_drift_once(world):
     remove(world, "Trigger")
     with ThreadPoolExecutor() as threads:
@@ -138,6 +145,7 @@ def test_checks_are_rate_limited_round_robin():
     assert checked == ["ab", "", "c", "d", "ea"], "after a pause, those of one minute"
 
 
+@each_engine
 async def test_restore_applies_new_settings_only_on_renew(world):
     world.ready()
     world.destination.has_image = raise_unavailable
