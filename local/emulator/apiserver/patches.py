@@ -20,6 +20,8 @@ def apply_patch(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> An
 
     Raises ApiError 400, 415 or 422 if the patch cannot be applied.
     """
+    if patch is None and patch_type == "json":  # Go clients encode an empty list as null
+        patch = []
     if not isinstance(patch, list if patch_type == "json" else dict):
         raise bad_request(f"a {patch_type} patch cannot be a {type(patch).__name__}")
     if patch_type == "strategic" and kind.custom:

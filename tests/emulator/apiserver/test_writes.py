@@ -31,8 +31,9 @@ def test_changes_keep_uid_and_bump_version(api):
         api.put("configmaps/a", created.body),
         api.patch("configmaps/a", {"data": {"k": "v"}}),
         api.patch("configmaps/a", [], "json"),
+        api.patch("configmaps/a", b"null", "json"),
     ]
-    assert [(response.status, response.version) for response in same] == [(200, created.version)] * 3
+    assert [(response.status, response.version) for response in same] == [(200, created.version)] * 4
 
     replaced = api.put("configmaps/a", configmap("a", {"other": "w"}))
     assert (replaced["data"], int(replaced.version) > int(created.version)) == ({"other": "w"}, True)
