@@ -25,6 +25,9 @@ Headers = tuple[tuple[str, str], ...]
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 """The folder with a pod's token, its namespace and the cluster's certificate authority."""
 
+_LOADING = threading.Lock()
+"""The `kubernetes` package shares a certificate's temporary file with other threads before it writes it."""
+
 TOKEN_CACHE_SECONDS = 60.0
 """Seconds to cache a token before reading it again from its file or the `kubernetes` package.
 
@@ -193,7 +196,8 @@ def _from_kubeconfig(source: Source) -> Connection:
         user = loader._user.value if loader._user else {}
         _require_supported_auth(user)
         configuration = Configuration()
-        loader.load_and_set(configuration)
+        with _LOADING:
+            loader.load_and_set(configuration)
         proxy = proxy_for(configuration.host, loader._cluster.safe_get("proxy-url"))
         impersonation_headers = impersonation(user)
     # The package reads the files itself, in the system's encoding.
