@@ -402,6 +402,8 @@ class AutomationApiEngine:
     def _environment(self, url: str) -> dict[str, str]:
         # Pass the current environment, because a worker only inherits the environment at startup.
         return {
+            # The CLI writes a log for each command, and scans all of them when it starts. Its default is 500.
+            "PULUMI_LOG_ROTATION_MAX_TOTAL_MB": "5",
             **self._variables,
             **inherited_environment(),
             "PULUMI_HOME": str(self._home.path),
