@@ -438,7 +438,8 @@ def _prepare_backend_url(backend: Backend, url: str) -> str:
         Path(backend.url.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise BackendError(f"cannot create {backend.url}: {error.strerror}") from error
-    return backend.url
+    # The CLI writes attribute files in place. A kill can leave one empty, which makes its stack unreadable.
+    return f"{backend.url}?metadata=skip"
 
 
 def _empty_program() -> None:

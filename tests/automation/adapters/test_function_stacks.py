@@ -54,6 +54,7 @@ def test_engines_share_state(name, tmp_path, monkeypatch):
             unapplied = {"name": "c", PLACEMENT: "other", TENANT_ISOLATION: "true"}
             second = engine.record("fn-a", unapplied, expect=first.version, message="two")
             assert (other.outputs("fn-a"), second.outputs) == (second, {"name": "c", PLACEMENT: "applied"})
+            assert not [*tmp_path.rglob("*.attrs")], "a kill could corrupt these files"
             other.remove("fn-a", expect=second.version)
             assert not list(engine.list_stacks())
             engine.close(0)
