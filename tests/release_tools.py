@@ -33,7 +33,7 @@ def _build_pulumi() -> None:
 STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
     Tier.EXTENDED: (_prepare_api_server, build_webhook),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
-    Tier.NODE: (_prepare_node,),
+    Tier.NODE: (_prepare_node, _build_pulumi),
     Tier.KNATIVE: (_prepare_node, mirrors.build_programs),
     Tier.ALERTS: (_prepare_node, build_kube_state_metrics),
 }

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from components.declarations import sdk_version
 from tests.infrastructure.layout import CACHE
 from tests.node import golang
 
@@ -52,6 +53,13 @@ COPY --chmod=755 node /usr/local/bin/node
 COPY npm /usr/local/lib/node_modules/npm
 RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
 """
+_PULUMI = """\
+FROM localhost/tests/python
+COPY pulumi /pulumi/bin/
+COPY pulumi-resource-kubernetes /opt/pulumi/plugins/resource-kubernetes-v{version}/
+ENV PULUMI_SKIP_UPDATE_CHECK=true
+"""
+"""Replaces `pulumi/pulumi-base`. The CLI looks for the plugin in a folder with the SDK's version."""
 _NPM_TRUST = "ENV NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt\n"
 _WITHOUT_BYTECODE = "RUN find /usr/lib/python3* -name __pycache__ -prune -exec rm -r {} +\n"
 """The official Python images have no bytecode."""
@@ -102,6 +110,17 @@ class Builder:
         try:
             self._run("tag", self._base(), "localhost/tests/python")
             return self._push(name, self._build(source, base="tests/python"))
+        finally:
+            self._clear()
+
+    def build_automation_api(self, programs: Path) -> str:
+        """Build and push the target `automation-api` with the CLI and the plugin from a folder."""
+        try:
+            self._run("tag", self._base(), "localhost/tests/python")
+            (dockerfile := self._folder / "Dockerfile").write_text(_PULUMI.format(version=sdk_version()))
+            pulumi = self._build(programs, f"--file={dockerfile}")
+            options = "--target=automation-api", f"--build-arg=PULUMI_IMAGE={pulumi}"
+            return self._push("tests/automation-api", self._build(ROOT, *options, base="tests/python"))
         finally:
             self._clear()
 
@@ -205,9 +224,9 @@ class Builder:
         self._run("add", container, trusted, "/etc/ssl/certs/ca-certificates.crt")
         return self._run("commit", "--timestamp", "0", container)
 
-    def _build(self, context: Path, base: str = "") -> str:
+    def _build(self, context: Path, *options: str, base: str = "") -> str:
         build_args = ["--build-arg", f"BASE_IMAGE=localhost/{base}"] if base else []
-        return self._run("build", "--timestamp", "0", "--isolation", "chroot", *build_args, context)
+        return self._run("build", "--timestamp", "0", "--isolation", "chroot", *build_args, *options, context)
 
     def _push(self, name: str, image: str, tag: str = "1") -> str:
         reference = f"{self._registry}/{RUN_PREFIX}/{name}"
