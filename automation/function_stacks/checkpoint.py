@@ -14,7 +14,7 @@ from automation.functions.program import SERVICE_TYPE
 from automation.ports import Snapshot
 from components.declarations import Component, Resource
 from kn_common.state_storage.errors import CheckpointRefused
-from kn_common.state_storage.stack_files import checkpoint_version
+from kn_common.state_storage.stack_files import checkpoint_version, is_placeholder
 from kn_common.state_storage.stack_names import StackRef
 from kn_common.system import REAL, System
 
@@ -69,6 +69,8 @@ class Checkpoint:
         self._system = system
         try:
             self._document: Json = json.loads(data) if data else {"version": VERSIONS[0]}
+            if is_placeholder(self._document):
+                self._document["version"] = VERSIONS[0]
             format_version = self._document.get("version")
         except (ValueError, AttributeError) as error:
             raise CheckpointRefused(f"the state is not a valid checkpoint: {error}") from error

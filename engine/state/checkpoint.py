@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from engine.errors import CheckpointRefused, Unsupported
 from engine.values.signatures import SIGNATURE, UNKNOWN_TEXTS
+from kn_common.state_storage.stack_files import is_placeholder
 
 UNMANAGED_FEATURES: Final = frozenset(
     {"views", "refreshBeforeUpdate", "extensionParameterization", "snippets-prototype"}
@@ -97,7 +98,7 @@ def parse_document(document: Any, *, special: bool = True) -> Document:
     """Like `parse`, but for JSON that is already parsed."""
     if not isinstance(document, dict):
         raise CheckpointRefused("the state is not a JSON object")
-    if document.get("version") not in (3, 4):
+    if document.get("version") not in (3, 4) and not is_placeholder(document):
         raise CheckpointRefused(
             f"the state has version {document.get('version')!r}; this engine reads versions 3 and 4"
         )

@@ -38,6 +38,12 @@ def checkpoint_version(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:32]
 
 
+def is_placeholder(document: Mapping[str, Any]) -> bool:
+    """Whether a checkpoint is the first of the two that `pulumi stack init` writes. It has version 0."""
+    body = document.get("checkpoint")
+    return document.get("version") == 0 and isinstance(body, dict) and "latest" not in body
+
+
 @dataclass(frozen=True, kw_only=True)
 class StorageOptions:
     """Options for stored files: Pulumi's PULUMI_DIY_BACKEND_ variables."""

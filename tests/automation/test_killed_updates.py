@@ -1,5 +1,6 @@
 """Tests that each engine ends with exactly the recorded objects, wherever an update is killed."""
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
@@ -12,6 +13,7 @@ from automation.function_stacks import records
 from automation.functions.program import function_program
 from components.settings.functions import FunctionSettings
 from kn_common.kubernetes_client.rest import Unreachable
+from kn_common.state_storage.stack_names import StackRef
 from tests.automation.conftest import CODE, each_engine, only_automation_api
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases
@@ -120,6 +122,17 @@ def test_deleted_function_loses_its_stack(world):
     world.do(world.delete())
     world.clock.forward(hours=25)
     assert (world.cleanup.run_once(), [*world.engine.list_stacks()]) == (1, [])
+
+
+@each_engine
+def test_deploys_after_killed_stack_init(world):
+    stack, backend = StackRef(world.settings.project, world.function.stack), world.open_state()
+    backend.write(".pulumi/meta.yaml", b"version: 1\n")
+    backend.write(
+        stack.checkpoint_key, json.dumps({"version": 0, "checkpoint": {"stack": stack.full_name}}).encode()
+    )
+    world.specify(image=IMAGE)
+    assert (world.cluster.kinds(), world.recorded.deployment.image) == (RUNNING, IMAGE)
 
 
 @each_engine
