@@ -18,10 +18,12 @@ from automation.events.model import EventMeta, FunctionDeploy, FunctionId, Servi
 from automation.periodic.task_leases import Position
 from automation.settings import AutomationSettings
 from components import naming
+from components.engines import AUTOMATION_API, EMBEDDED
 from components.settings.drift import DriftSettings
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server
+from tests.on_the_path import needs
 
 FUNCTION = FunctionId("tp1", "drifting")
 NAME = naming.function_name("tp1", "drifting")
@@ -43,9 +45,15 @@ def settings(server: Server, guarded: str, tmp_path: Path) -> AutomationSettings
     )
 
 
-@pytest_asyncio.fixture
-async def automation(settings: AutomationSettings) -> AsyncIterator[Automation]:
+@pytest_asyncio.fixture(
+    params=[EMBEDDED, pytest.param(AUTOMATION_API, marks=needs("pulumi", "pulumi-resource-kubernetes"))]
+)
+async def automation(
+    settings: AutomationSettings, server: Server, request: pytest.FixtureRequest
+) -> AsyncIterator[Automation]:
     """An automation whose function runs an image; deleted afterwards."""
+    if request.param == AUTOMATION_API:  # The namespace's Role has only the verbs of the embedded engine.
+        settings = dataclasses.replace(settings, engine=AUTOMATION_API, kubeconfig=server.kubeconfig)
     instance = create_automation(settings, MemoryStore(settings.context_bucket))
     image = "registry.test/ours@sha256:" + "1" * 64
     environment = Configuration(env=(("MODE", "calm"),), min_scale=1)
