@@ -1,7 +1,8 @@
 """`make bench-updates`: the time and CPU of one update of a function's stack, with both engines in one run.
 
 Each update changes the image of a function, through the interface that the control plane uses. The engines
-take turns, so that other load on the machine affects both alike.
+take turns, so that other load on the machine affects both alike. Then each engine creates and updates many
+functions at once, which gives its throughput and peak memory.
 """
 
 import contextlib
@@ -10,7 +11,10 @@ import statistics
 import tempfile
 import time
 from collections.abc import Sequence
+from concurrent import futures
 from typing import Any
+
+import psutil
 
 from automation.adapters import engine_factory
 from automation.ports import DeploymentEngine
@@ -76,7 +80,36 @@ def summarize(samples: Sequence[tuple[float, float]]) -> dict[str, float]:
     return {"time_ms": wall, "cpu_ms": cpu}
 
 
-def measure(rounds: int) -> dict[str, Any]:
+def read_memory_mib() -> float:
+    """Return the anonymous memory of this process and its children. The kernel can reclaim mapped files."""
+    total = 0
+    for process in (psutil.Process(), *psutil.Process().children(recursive=True)):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            memory = process.memory_info()
+            total += memory.rss - getattr(memory, "shared", 0)
+    return total / 2**20
+
+
+def measure_burst(engine: str, target: Cluster, count: int) -> dict[str, float]:
+    """Create `count` functions at once, and then update all of them at once."""
+    results, peak = {}, 0.0
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
+        stacks = create_engine(engine, target, folder)
+        cleanup.callback(stacks.close, 0)
+        threads = cleanup.enter_context(futures.ThreadPoolExecutor(count))
+        functions = [Function(stacks, f"{engine}-{number}", target.namespace) for number in range(count)]
+        for key in ("creates_per_second", "updates_per_second"):
+            started = time.perf_counter()
+            updates = [threads.submit(function.deploy) for function in functions]
+            while futures.wait(updates, timeout=0.1).not_done:
+                peak = max(peak, read_memory_mib())
+            results[key] = round(count / (time.perf_counter() - started), 2)
+            for update in updates:
+                update.result()
+        return {**results, "peak_mib": round(max(peak, read_memory_mib()))}
+
+
+def measure(rounds: int, burst: int) -> dict[str, Any]:
     samples: dict[str, list[tuple[float, float]]] = {engine: [] for engine in ENGINES}
     with cluster() as target, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         functions = {}
@@ -88,13 +121,17 @@ def measure(rounds: int) -> dict[str, Any]:
         for _ in range(rounds):
             for engine, function in functions.items():
                 samples[engine].append(function.sample(BATCH_SIZES[engine]))
+        cleanup.close()  # An idle worker would count toward the peak memory.
+        bursts = {f"{engine}, {burst} at once": measure_burst(engine, target, burst) for engine in ENGINES}
     results = {engine: summarize(values) for engine, values in samples.items()}
     ratios = {key: round(value / results[EMBEDDED][key]) for key, value in results[AUTOMATION_API].items()}
-    return {**results, "ratio": {key.removesuffix("_ms"): ratio for key, ratio in ratios.items()}}
+    return {**results, "ratio": {key.removesuffix("_ms"): ratio for key, ratio in ratios.items()}, **bursts}
 
 
 if __name__ == "__main__":
-    arguments = options(__doc__, rounds=(15, "samples of each engine"))
+    arguments = options(
+        __doc__, rounds=(15, "samples of each engine"), burst=(20, "simultaneous deployments")
+    )
     if shutil.which("pulumi") is None:
         raise SystemExit("`pulumi` is not on the PATH; install Pulumi's CLI and its Kubernetes plugin")
-    publish("function_updates", measure(arguments.rounds), {})
+    publish("function_updates", measure(arguments.rounds, arguments.burst), {})
