@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from components.engines import AUTOMATION_API
 from kn_common.ports import reserve_port
 from kn_lambda import restoration
 from kn_lambda.child_processes import with_parent_death_signal
@@ -82,6 +83,8 @@ class Session:
         The state of an earlier platform in the folder is resumed, unless `fresh` deletes it. Raises
         StartFailed. Always call `stop`, even after a failure.
         """
+        if self.configuration.settings.engine == AUTOMATION_API:
+            _require_pulumi()
         await self._lock_data_folder()
         if fresh:
             shutil.rmtree(self.data, ignore_errors=True)
@@ -344,6 +347,15 @@ def _is_owner_running(lock_file: TextIO) -> bool:
     except ProcessLookupError:
         return False
     return True
+
+
+def _require_pulumi() -> None:
+    from automation.adapters.automation_api import cli  # slow to import
+
+    try:
+        cli.check_installation()
+    except cli.CliMissing as error:
+        raise StartFailed(str(error)) from error
 
 
 async def _exists(path: Path) -> bool:

@@ -111,4 +111,6 @@ def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
 
 
 def _inherited_variables() -> dict[str, str]:
-    return {key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR") if key in os.environ}
+    return {
+        key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR", "PULUMI_HOME") if key in os.environ
+    }

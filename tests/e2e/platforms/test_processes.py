@@ -9,6 +9,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from tests.on_the_path import needs
 from tests.runtimes.toolchains import GO_SETTINGS
 from tests.waiting import eventually
 
@@ -33,9 +34,9 @@ def wait_until_gone(processes, seconds: float = 30) -> list[psutil.Process]:
     return psutil.wait_procs(processes, timeout=seconds)[1]
 
 
-def start_demo(work: Path, *command: str) -> subprocess.Popen:
+def start_demo(work: Path, *command: str, flags: tuple[str, ...] = ()) -> subprocess.Popen:
     return subprocess.Popen(
-        [sys.executable, *(command or COMMAND), "--work", str(work), "demo"],
+        [sys.executable, *(command or COMMAND), "--work", str(work), "demo", *flags],
         cwd=ROOT,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -79,6 +80,29 @@ def test_demo_succeeds_and_leaves_no_process(tmp_path):
         name for name in WITH_DEPENDENCIES if f"{name} returned" not in output and name not in skipped
     ] == []
     assert wait_until_gone(children) == []
+
+
+@pytest.mark.long
+@needs("pulumi", "pulumi-resource-kubernetes")
+def test_demo_succeeds_with_automation_api(tmp_path):
+    (examples := tmp_path / "examples").mkdir()
+    (examples / "hello").symlink_to(ROOT / "examples" / "hello")
+
+    with start_demo(tmp_path, "-c", WITH_EXAMPLES, str(examples), flags=("--engine=automation-api",)) as demo:
+        output = demo.stdout.read()
+
+    assert (demo.returncode, "all results are correct" in output) == (0, True), output
+
+
+def test_automation_api_without_pulumi_says_what_to_install(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    with start_demo(tmp_path, flags=("--engine=automation-api",)) as demo:
+        output = demo.stdout.read()
+
+    assert (demo.returncode, "install Pulumi's CLI" in output, "Traceback" in output) == (1, True, False), (
+        output
+    )
 
 
 @pytest.mark.long
