@@ -80,7 +80,9 @@ class Project:
 
     def list_used_names(self):
         """Return the names of buckets and repositories that any resource's inputs mention."""
-        text = json.dumps([item.get("inputs") for item in self.list_resources()])
+        text = json.dumps(
+            [item.get("inputs") for item in self.list_resources() if "Trigger" not in item["type"]]
+        )
         pattern = r"knative-lambda(?:s-dev|-builder-dev|-dev-(?:fusion|context|state))[a-z0-9-]*"
         return set(re.findall(pattern, text))
 
