@@ -11,7 +11,7 @@ from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
-from automation.consumer.routes import CUSTOM_EVENTS, Destination
+from automation.consumer.routes import CUSTOM_EVENTS, WEBHOOK, Destination
 from automation.consumer.subscriptions import RoutableEvent, Subscriptions, parse_routable, read_decision
 from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
@@ -42,6 +42,8 @@ class Attempts:
 
     async def post(self, message: AmqpMessage, destination: Destination) -> HttpResponse:
         """Deliver an event, and return once the events that result from it are published."""
+        if destination.route == WEBHOOK:  # Flux reads the type from a header, and filters by the body.
+            message = messages.to_binary_mode(message)
         headers, can_publish = messages.request_headers(message), bool(self._config.reply_exchange)
         is_routed = destination.route == CUSTOM_EVENTS and can_publish
         if is_routed and (routable := parse_routable(headers, message.body)):

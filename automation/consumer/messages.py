@@ -14,6 +14,7 @@ from automation.events.amqp_message import BINDING_PREFIXES, AmqpMessage
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
 from automation.events.http_event import HttpEvent, structured_attributes
+from automation.events.json_members import read_members
 from automation.events.trace_context import CORRELATION_HEADER
 from components.manifests.function import START_EVENT
 
@@ -103,6 +104,20 @@ def event_attributes(message: AmqpMessage) -> dict[str, str]:
         return structured_attributes(message.body)
     by_attribute = {_attribute_name(name): _to_string(value) for name, value in message.headers.items()}
     return {name: value for name, value in by_attribute.items() if name}
+
+
+def to_binary_mode(message: AmqpMessage) -> AmqpMessage:
+    """Return a structured event with JSON data in binary mode, as a Trigger delivers it.
+
+    Any other message is returned unchanged.
+    """
+    attributes = structured_attributes(message.body) if is_structured_message(message) else {}
+    data = read_members(message.body).get("data") if attributes else None
+    content_type = attributes.pop(_DATA_TYPE, "application/json")
+    if data is None or "json" not in content_type.lower():
+        return message
+    headers = {PREFIX + name: value for name, value in attributes.items()}
+    return dataclasses.replace(message, content_type=content_type, headers=headers, body=bytes(data))
 
 
 def to_amqp_message(event: HttpEvent, now: datetime.datetime) -> AmqpMessage:

@@ -12,7 +12,13 @@ from automation.consumer.config import DispatcherConfig
 from automation.consumer.delivery import Deliveries
 from automation.consumer.ingress import Ingress
 from automation.consumer.intake import Intake
-from automation.consumer.messages import event_attributes, reply_message, request_headers, to_amqp_message
+from automation.consumer.messages import (
+    event_attributes,
+    reply_message,
+    request_headers,
+    to_amqp_message,
+    to_binary_mode,
+)
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.consumer.routes import Routes
@@ -108,6 +114,31 @@ def test_reply_with_long_type_and_content_type_fits_amqp():
 
     assert (reply.routing_key, reply.content_type) == ("é" * 127, None)
     assert request_headers(reply)["content-type"] == long_type
+
+
+def structured_message(body):
+    return AmqpMessage(
+        routing_key="t", message_id=None, content_type=STRUCTURED, headers={}, body=body, timestamp=NOW
+    )
+
+
+def test_binary_mode_moves_attributes_to_headers():
+    message = to_binary_mode(structured_message(b'{"type": "t", "subject": "a b", "data": {"n": 1.10}}'))
+
+    assert request_headers(message) == {
+        "content-type": "application/json",
+        "ce-type": "t",
+        "ce-subject": "a%20b",
+    }
+    assert message.body == b'{"n": 1.10}'
+    assert to_binary_mode(message) == message
+
+
+@cases(
+    b"{", b"[]", b'{"type": "t", "data_base64": "AA=="}', b'{"datacontenttype": "text/plain", "data": "a"}'
+)
+def test_binary_mode_keeps_messages_without_json_data(body):
+    assert to_binary_mode(structured_message(body)) == structured_message(body)
 
 
 def test_webhook_path_stays_out_of_dead_letters():
