@@ -117,6 +117,8 @@ class ControlPlaneVariables:
     )
     """Maximum duration of one invocation."""
     function_log_level: str = setting(_FUNCTION_LOG_LEVEL, "info", variable="FUNCTION_LOG_LEVEL")
+    function_notifi_namespace: str = setting(LABEL, "", variable="FUNCTION_NOTIFI_NAMESPACE")
+    """Namespace of the Notifi services whose addresses functions get. Empty means none."""
     function_otlp_endpoint: str = setting(WEB_URL, "", variable="FUNCTION_OTLP_ENDPOINT")
     """OTLP/HTTP collector that functions send their spans to. Empty means none."""
     function_trace_ratio: float = setting(SHARE, 1.0, variable="FUNCTION_TRACE_RATIO")

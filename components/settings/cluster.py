@@ -3,11 +3,13 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.external_secrets import KINDS, RABBITMQ, STORES
 from components.manifests.knative import INGRESSES, SERVING
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.shared_settings import SharedSettings
+from kn_common.variables import to_variables
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -164,6 +166,11 @@ class NeighbourSettings(Group):
     """Namespace of Prometheus. Network policies allow it to scrape metrics."""
     notifi_namespace: str = setting(values.label, "notifi")
     """Namespace of Notifi's services. Network policies allow functions and the control plane to call them."""
+    notifi_variables: bool = setting(values.flag, False)
+    """Whether functions get the addresses of the services in `notifiNamespace` as `NOTIFI_*` variables.
+
+    A change applies from each function's next deployment or restart.
+    """
     api_server_cidr: str = setting(values.cidr, "")
     """Addresses of the Kubernetes API server.
 
@@ -171,3 +178,8 @@ class NeighbourSettings(Group):
 
     Default: any address.
     """
+
+    def variables(self) -> dict[str, str]:
+        """Pass on Notifi's namespace only on request, because new variables create new revisions."""
+        namespace = self.notifi_namespace if self.notifi_variables else ""
+        return super().variables() | to_variables(ControlPlaneVariables, function_notifi_namespace=namespace)

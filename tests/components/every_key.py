@@ -130,6 +130,7 @@ TABLE = {
     "monitoringNamespace": ("monitoring", "prom"),
     "namespace": ("knative-lambda-stg", "own"),
     "notifiNamespace": ("notifi", "alerts"),
+    "notifiVariables": (False, "true"),
     "observabilityAvailabilityPercent": (99.9, "99.95"),
     "observabilityBuildSeconds": (90, "120"),
     "observabilityDashboardLabels": ((("grafana_dashboard", "1"),), "dashboards=1"),

@@ -169,6 +169,13 @@ def test_rollout_image_scheduler_identity_keys_reach_service():
     """)
 
 
+def test_notifi_namespace_reaches_service_only_on_request():
+    for key in ("schedulerUri", "notifiNamespace"):
+        assert "FUNCTION_NOTIFI_NAMESPACE" not in service_env(environment_with(key))
+    variables = service_env(environment(notifiVariables="true", notifiNamespace="chain"))
+    assert read(variables).automation.function_notifi_namespace == "chain"
+
+
 def test_storage_registry_build_delivery_keys_reach_service():
     made = environment_with("storageAccessKeyId", "servicePassphrase", "sinkUri")
     settings = read(service_env(made))

@@ -126,6 +126,7 @@ VARIABLES = [
     ("DURABLE_URL", "durable_url", f"{SERVICE}:8081", "http://service.test:8081", None),
     ("START_EVENTS_URL", "start_events_url", f"{SERVICE}:8082/start-events", "http://s.test/start", None),
     ("PARSER_TIMEOUT_SECONDS", "function_timeout_seconds", 60, 10, "301"),
+    ("FUNCTION_NOTIFI_NAMESPACE", "function_notifi_namespace", "", "notifi", "Not.a.name"),
     ("FUNCTION_LOG_LEVEL", "function_log_level", "info", "debug", "loud"),
     ("FUNCTION_OTLP_ENDPOINT", "function_otlp_endpoint", "", "http://collector.test:4318", "collector:4318"),
     ("FUNCTION_TRACE_RATIO", "function_trace_ratio", 1, 0.5, "1.1"),

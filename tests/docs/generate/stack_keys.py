@@ -96,7 +96,7 @@ SECTIONS = (
     ),
     Section(
         "Network and admission policies",
-        "allowedRegistries|mesh|apiServer|(serving|ingress|monitoring|notifi)Namespace",
+        "allowedRegistries|mesh|apiServer|notifi|(serving|ingress|monitoring)Namespace",
         "See [Networking](../operations/networking.md) and [Security](../operations/security.md) for the\n"
         "policies that these keys configure.",
     ),
