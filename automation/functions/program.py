@@ -39,6 +39,7 @@ from components.manifests.function_variables import (
 )
 from components.manifests.invocation_history import HistorySettings
 from components.manifests.invocation_records import RecordSupport
+from components.manifests.notifi import build_notifi_variables
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings import function_roles
@@ -263,6 +264,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         for reference in configuration.secrets
         if reference.name not in reserved
     }
+    defaults |= build_notifi_variables(settings.function_notifi_namespace)
     variables = {
         **handler_variable,
         "TIMEOUT_SECONDS": str(scalars["timeout_seconds"]),

@@ -60,6 +60,28 @@ def test_client_address_header_needs_no_new_revision(key, expected):
     assert knative_service(function) == knative_service(args(TRACED))
 
 
+def test_notifi_variables_are_optional_and_yield_to_the_function():
+    assert "NOTIFI_" not in str((container(args()), environment(args())))
+    secret = SecretVariable(name="NOTIFI_FETCH_PROXY_URL", secret="function-x", key="url")
+    function = args(
+        replace(SETTINGS, function_notifi_namespace="chain"),
+        env=(("NOTIFI_GRPC_INSECURE", "false"),),
+        secrets=(secret,),
+    )
+    entries = [entry for entry in container(function)["env"] if entry["name"].startswith("NOTIFI_")]
+    assert sorted((entry["name"], entry.get("value", "from a Secret")) for entry in entries) == [
+        ("NOTIFI_BLOCKCHAIN_MANAGER_URL", "http://notifi-blockchain-manager.chain.svc.cluster.local:4000"),
+        ("NOTIFI_FETCH_PROXY_URL", "from a Secret"),
+        ("NOTIFI_GRPC_INSECURE", "false"),
+        ("NOTIFI_NAMESPACE", "chain"),
+        ("NOTIFI_STORAGE_MANAGER_URL", "http://notifi-storage-manager.chain.svc.cluster.local:4000"),
+        (
+            "NOTIFI_SUBSCRIPTION_MANAGER_URL",
+            "http://notifi-subscription-manager.chain.svc.cluster.local:4000",
+        ),
+    ]
+
+
 FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HANDLER_EVENT", "durable")
 
 
