@@ -17,6 +17,7 @@ BUILD_STARTED: Final = "dev.cdevents.build.started.0.2.0"
 BUILD_FINISHED: Final = "dev.cdevents.build.finished.0.2.0"
 ARTIFACT_PUBLISHED: Final = "dev.cdevents.artifact.published.0.2.0"
 SERVICE_DEPLOYED: Final = "dev.cdevents.service.deployed.0.2.0"
+SERVICE_PUBLISHED: Final = "dev.cdevents.service.published.0.2.0"
 SERVICE_REMOVED: Final = "dev.cdevents.service.removed.0.2.0"
 INCIDENT_DETECTED: Final = "dev.cdevents.incident.detected.0.2.0"
 INCIDENT_RESOLVED: Final = "dev.cdevents.incident.resolved.0.2.0"
@@ -29,8 +30,10 @@ CDEVENT_TYPES: Final[Mapping[str, tuple[str, ...]]] = {
     "lifecycle.build.cancelled": (BUILD_FINISHED,),
     "lifecycle.service.created": (SERVICE_DEPLOYED,),
     "lifecycle.service.updated": (SERVICE_DEPLOYED,),
+    "lifecycle.service.ready": (SERVICE_PUBLISHED,),
     "lifecycle.service.deleted": (SERVICE_REMOVED,),
     "notification.alert.warning": (INCIDENT_DETECTED,),
+    "notification.alert.critical": (INCIDENT_DETECTED,),
     "notification.alert.info": (INCIDENT_RESOLVED,),
 }
 """The CDEvents types of each event.

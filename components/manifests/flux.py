@@ -90,12 +90,17 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
             "network.notifi.lambda.service.delete.reply",
             "io.knative.lambda.command.service.delete.reply",
             "io.knative.lambda.lifecycle.function.ready",
+            "io.knative.lambda.lifecycle.function.deleted",
         ),
         BUILD: ("network.notifi.lambda.build.complete", "io.knative.lambda.lifecycle.build.completed"),
         SECURITY: ("io.knative.lambda.notification.alert.critical",),
     },
     CDEVENTS: {
-        LIFECYCLE: ("dev.cdevents.service.deployed.0.2.0", "dev.cdevents.service.removed.0.2.0"),
+        LIFECYCLE: (
+            "dev.cdevents.service.deployed.0.2.0",
+            "dev.cdevents.service.published.0.2.0",
+            "dev.cdevents.service.removed.0.2.0",
+        ),
         BUILD: ("dev.cdevents.artifact.published.0.2.0",),
         SECURITY: ("dev.cdevents.incident.detected.0.2.0",),
     },
@@ -103,8 +108,8 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
 }
 """Event types that the Broker delivers to each Receiver, by Receiver type.
 
-The control plane's reply reports that a function is ready or deleted. CDEvents follow version 0.4 of the
-specification (cdevents/sdk-go, pkg/api/v04).
+Replies reach the Broker only for commands that came from it, but do not depend on `emits` or `sinkUri`.
+CDEvents follow version 0.4 of the specification (cdevents/sdk-go, pkg/api/v04).
 """
 
 IMAGE_TAGS: Final = r"^.+-[0-9a-f]{8}$"

@@ -99,7 +99,7 @@ def test_update_is_idempotent_and_in_place(told: GitopsStack) -> None:
     changed = told.up(receiver="cdevents")
 
     assert changed["update"] == 3
-    assert (changed["create"], changed["delete"]) == (4, 7)
+    assert (changed["create"], changed["delete"]) == (5, 8)
     told.up()
 
 

@@ -166,7 +166,7 @@ def test_consumer_delivers_to_flux_what_triggers_would():
     expected = {spec["filter"]["attributes"]["type"]: spec["subscriber"]["uri"] for spec in specs}
 
     routes = read_consumer(container_env(with_consumer, "consumer")).route.routes
-    assert (dict(routes.webhooks), len(expected)) == (expected, 7)
+    assert (dict(routes.webhooks), len(expected)) == (expected, 8)
     (deployment,) = (name for name in with_consumer.requests if name.endswith("consumer-deployment"))
     (container,) = with_consumer.raw_inputs(deployment)["spec"]["template"]["spec"]["containers"]
     assert [entry["name"] for entry in container["env"] if is_secret(entry.get("value"))] == ["WEBHOOKS"]

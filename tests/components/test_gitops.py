@@ -107,12 +107,14 @@ GENERIC = {
     "network.notifi.lambda.service.delete.reply": "lambda-lifecycle",
     "io.knative.lambda.command.service.delete.reply": "lambda-lifecycle",
     "io.knative.lambda.lifecycle.function.ready": "lambda-lifecycle",
+    "io.knative.lambda.lifecycle.function.deleted": "lambda-lifecycle",
     "network.notifi.lambda.build.complete": "build-complete",
     "io.knative.lambda.lifecycle.build.completed": "build-complete",
     "io.knative.lambda.notification.alert.critical": "security-alert",
 }
 CDEVENTS = {
     "dev.cdevents.service.deployed.0.2.0": "lambda-lifecycle",
+    "dev.cdevents.service.published.0.2.0": "lambda-lifecycle",
     "dev.cdevents.service.removed.0.2.0": "lambda-lifecycle",
     "dev.cdevents.artifact.published.0.2.0": "build-complete",
     "dev.cdevents.incident.detected.0.2.0": "security-alert",

@@ -224,6 +224,7 @@ def test_finished_build_emits_cdevents():
 def test_cdevents_match_flux_receivers():
     updated, deleted = Emission(updating(), BUILT), Emission(running(), factories.delete())
     types = {*updated.sent(Kind.CDEVENTS), *deleted.sent(Kind.CDEVENTS)}
+    types |= observe(pending()).sent(Kind.CDEVENTS).keys()
     incident = Emission(building(), FAILED).sent(Kind.CDEVENTS)["dev.cdevents.incident.detected.0.2.0"][
         "data"
     ]
@@ -232,6 +233,14 @@ def test_cdevents_match_flux_receivers():
     assert incident["customData"]["severity"] == "warning"
     assert "lambda-tp1-parser1" in content["description"]
     assert content["artifactId"] == "pkg:generic/tp1/parser1", "Flux refuses it without a package URL"
+
+
+def test_critical_alert_is_a_cdevent_of_its_own():
+    events = Emission(building(), replace(FAILED, reason="vulnerabilities")).emitted
+    severities = {
+        event.id: event.data["customData"]["severity"] for event in events if "incident" in event.type
+    }
+    assert list(severities.values()) == ["warning", "critical"]
 
 
 def pending(percent=100, is_first=False):
