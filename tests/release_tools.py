@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from tests.alerts.dependencies import build_kube_state_metrics
 from tests.cluster.eks_webhook import build_webhook
-from tests.infrastructure import control_plane, node, policies, pulumi_cli, pulumi_language_host
+from tests.infrastructure import control_plane, flux, node, policies, pulumi_cli, pulumi_language_host
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.layout import Layout
 from tests.knative_install import mirrors
@@ -21,7 +21,7 @@ def _prepare_api_server() -> None:
 
 
 def _prepare_node() -> None:
-    for part in (control_plane, node, policies):
+    for part in (control_plane, flux, node, policies):
         part.prepare(Layout.from_environment())
 
 
@@ -31,7 +31,7 @@ def _build_pulumi() -> None:
 
 
 STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
-    Tier.EXTENDED: (_prepare_api_server, build_webhook),
+    Tier.EXTENDED: (_prepare_api_server, build_webhook, flux.build_notification_controller),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
     Tier.NODE: (_prepare_node, _build_pulumi),
     Tier.KNATIVE: (_prepare_node, mirrors.build_programs),

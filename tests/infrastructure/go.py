@@ -23,11 +23,18 @@ def download(module: str) -> Path:
 
 
 def build(
-    target: Path, package: str, workspace: Path, directives: Iterable[str] = (), linker_flags: str = ""
+    target: Path,
+    package: str,
+    workspace: Path,
+    directives: Iterable[str] = (),
+    linker_flags: str = "",
+    *,
+    toolchain: str = "",
 ) -> Path:
     """Build a package unless the target exists, and return the target.
 
-    The workspace becomes a module with the given `require` and `replace` directives.
+    The workspace becomes a module with the given `require` and `replace` directives. `toolchain` names a
+    release of Go to download and use, for a module that the installed one may be too old for.
     """
     if target.exists():
         return target
@@ -40,7 +47,8 @@ def build(
     (workspace / "go.mod").write_text("\n".join(["module build", "go 1.24", *directives, ""]))
     partial = target.with_name(f"{target.name}.partial")  # an interrupted build must not look cached
     flags = (_COMPILER_FLAGS, f"-ldflags=-s -w {linker_flags}")
-    run("go", "build", *flags, "-o", partial, package, cwd=workspace, env=_COMPILER_VARIABLES)
+    variables = _COMPILER_VARIABLES | ({"GOTOOLCHAIN": toolchain} if toolchain else {})
+    run("go", "build", *flags, "-o", partial, package, cwd=workspace, env=variables)
     return partial.replace(target)
 
 
