@@ -25,7 +25,7 @@ _EMULATED_KEYS: Final = {
 """Keys of the control plane for something that the emulator replaces or lacks."""
 _INDIRECT_KEYS: Final = {
     *("defaults", "eventingDelivery", "eventingSwitch", "buildMaxFileMib", "buildMaxTotalMib"),
-    *("serviceLogLevel", "serviceSourceRate", "serviceSourceBurst"),
+    *("serviceLogLevel", "serviceSourceRate", "serviceSourceBurst", "notifiNamespace", "notifiVariables"),
 }
 """Keys that apply although they declare no variable of the control plane."""
 

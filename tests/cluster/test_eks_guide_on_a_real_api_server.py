@@ -34,7 +34,7 @@ from tests.on_the_path import needs
 pytestmark = [
     pytest.mark.cluster,
     pytest.mark.timeout(1500),
-    needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes", "kubectl"),
+    needs("pulumi", "pulumi-resource-kubernetes", "kubectl"),
 ]
 
 NAMESPACE = "knative-lambda-dev"
