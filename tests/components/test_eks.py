@@ -80,9 +80,8 @@ class Project:
 
     def list_used_names(self):
         """Return the names of buckets and repositories that any resource's inputs mention."""
-        text = json.dumps(
-            [item.get("inputs") for item in self.list_resources() if "Trigger" not in item["type"]]
-        )
+        text = json.dumps([item.get("inputs") for item in self.list_resources()])
+        text = text.replace("knative-lambda-builder-dev-knative-sources-ping", "")  # a Trigger and its queue
         pattern = r"knative-lambda(?:s-dev|-builder-dev|-dev-(?:fusion|context|state))[a-z0-9-]*"
         return set(re.findall(pattern, text))
 

@@ -28,6 +28,18 @@ def choose_further_keys(live, **configured):
     return {key: chosen[key] for key in chosen.keys() - choose(cluster()).keys() - {"knativeManaged"}}
 
 
+def test_eks_cluster_uses_aws_and_its_own_prometheus():
+    keys = {"awsEksCluster": "main"}
+    live = cluster(
+        deployments=[running("monitoring/prometheus-operator", "prometheus-operator/prometheus-operator:1")]
+    )
+
+    settings = PlatformSettings.parse(choose(live, **keys) | keys)
+
+    assert (settings.storage.provider, settings.registry.provider) == ("aws", "ecr")
+    assert settings.observability.enabled
+
+
 def cert_manager(*arguments):
     deployment = running("security/cert-manager", "cert-manager-controller:1")
     deployment["spec"]["template"]["spec"]["containers"][0]["args"] = arguments

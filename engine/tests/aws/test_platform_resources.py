@@ -129,8 +129,8 @@ def test_settings_change_in_place(cloud: Cloud) -> None:
         )
     )
 
-    # The lifecycles of contexts and images, tags, three encryptions, two policies that may use the key.
-    assert changes(changed) == {"update": 1 + 1 + 1 + 3 + 2}
+    # A new lifecycle of images; that of contexts, tags, three encryptions, two policies with the key.
+    assert changes(changed) == {"create": 1, "update": 1 + 1 + 3 + 2}
     rules = cloud.call("s3", "get_bucket_lifecycle_configuration", Bucket=CONTEXT)["Rules"]
     assert {"Days": 3} in [rule.get("Expiration") for rule in rules]
     policy = cloud.call("iam", "get_role_policy", RoleName=ROLES[2], PolicyName="rights")["PolicyDocument"]
@@ -175,7 +175,7 @@ def make_tags_mutable(cloud: Cloud) -> None:
 
 
 def delete_lifecycle_policy(cloud: Cloud) -> None:
-    cloud.call("ecr", "delete_lifecycle_policy", repositoryName=FUNCTIONS)
+    cloud.call("ecr", "delete_lifecycle_policy", repositoryName=CACHE)
 
 
 def widen_permissions(cloud: Cloud) -> None:
