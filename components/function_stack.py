@@ -7,6 +7,7 @@ from components.manifests import function as manifests
 from components.manifests import kaniko
 from components.manifests.build_args import BuildArgs
 from components.manifests.function import FunctionArgs
+from components.manifests.inputs import derive
 from components.manifests.schedule import schedule_objects
 
 _SPEC_EXCEPT_SUSPEND: Final = tuple(
@@ -64,6 +65,9 @@ def function_component(name: str, args: FunctionArgs) -> Component:
                 for part, manifest in callers.items()
             ),
         ),
-        outputs={"service_name": args.function_name},
+        outputs={
+            "service_name": args.function_name,
+            "url": derive("http://{}.{}.svc.cluster.local".format, args.function_name, args.namespace),
+        },
         args=args,
     )

@@ -53,7 +53,11 @@ def test_resource_identities_and_order_are_stable():
     assert resources.depends_on("fn-service") == ["fn-config", "fn-identity"]
     assert resources.depends_on("fn-trigger") == ["fn-service"]
     assert "fn-trigger" not in declared(trigger=False), "without Knative Eventing"
-    assert resources.outputs["fn"] == dict.fromkeys(FunctionComponent.__annotations__, "lambda-tp1-p1")
+    assert resources.outputs["fn"] == {
+        "service_name": "lambda-tp1-p1",
+        "url": f"http://lambda-tp1-p1.{FUNCTION.namespace}.svc.cluster.local",
+    }
+    assert resources.outputs["fn"].keys() == FunctionComponent.__annotations__.keys()
 
 
 def test_service_account_and_config_map():
