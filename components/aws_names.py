@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pulumi
 
-from components.settings import KEYS, PlatformSettings
+from components.settings import PlatformSettings
 
 _NAME_PROPERTIES: Final = {
     "aws:s3/bucket:Bucket": "bucket",
@@ -30,12 +30,11 @@ _NAME_KEYS: Final = {
 
 def create_naming_transformation(settings: PlatformSettings) -> pulumi.ResourceTransformation:
     """Return a transformation that appends the suffix to default names, and ignores their later changes."""
-    keys = [KEYS[name] for name in _NAME_KEYS.keys() & settings.explicit_keys]
-    explicit_names = {getattr(getattr(settings, key.group), key.field) for key in keys}
+    explicitly_named = tuple(end for key, end in _NAME_KEYS.items() if key in settings.explicit_keys)
 
     def set_name(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
         field = _NAME_PROPERTIES.get(args.type_)
-        if not settings.defaults or not field or args.props[field] in explicit_names:
+        if not settings.defaults or not field or args.name.endswith(explicitly_named):
             return None
         name = "-".join(filter(None, (str(args.props[field]), settings.aws.name_suffix)))
         opts = pulumi.ResourceOptions.merge(args.opts, pulumi.ResourceOptions(ignore_changes=[field]))

@@ -1,6 +1,5 @@
 """The configuration of the local stack, from which both the program and the control plane are set up."""
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +9,7 @@ import yaml
 
 from components import naming
 from components.settings import KEYS, PlatformSettings, SettingsError
+from components.settings.inputs import encode_values
 from local.emulator.addresses import ENVIRONMENT
 
 PROJECT: Final = "knative-lambda"
@@ -73,8 +73,8 @@ def _read_file() -> dict[str, str]:
         raise SettingsError([f"cannot read {FILE}: {error}"]) from error
     if not (isinstance(document, dict) and isinstance(document.get("config"), dict)):
         raise SettingsError([f"{FILE} has no mapping `config`; put the keys below `config:`"])
-    # As in Pulumi, a program gets objects, lists, numbers and booleans as JSON.
-    return {
-        str(key).removeprefix(f"{PROJECT}:"): value if isinstance(value, str) else json.dumps(value)
-        for key, value in document["config"].items()
-    }
+    problems: list[str] = []
+    texts = encode_values(document["config"], problems)
+    if problems:
+        raise SettingsError(problems)
+    return {str(key).removeprefix(f"{PROJECT}:"): text for key, text in texts.items()}

@@ -310,7 +310,8 @@ def test_pending_approval_stays_valid(is_settled, running):
 
 
 def test_replicas_share_the_limit_of_starting_functions(site, monkeypatch):
-    monkeypatch.setattr(renewals, "MAX_STARTING", 2)
+    if site.pulumi:  # Each function takes seconds with the CLI. The embedded engine tests the default.
+        monkeypatch.setattr(renewals, "MAX_STARTING", 2)
     functions = [site.run(f"f{number:02}") for number in range(renewals.MAX_STARTING + 3)]
     site.reconfigure(tenants=SANDBOX)
     other = site.replica()

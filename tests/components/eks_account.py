@@ -9,14 +9,15 @@ import boto3
 import pytest
 
 from tests.components.examples import ROLE
+from tests.components.pulumi_mocks import ROOT
 
 REGION, CLUSTER = "eu-west-1", "my-cluster"
 _SERVER = """
 import sys
-from moto.server import ThreadedMotoServer
-(server := ThreadedMotoServer("127.0.0.1", 0, verbose=False)).start()
-print(server.get_host_and_port()[1], flush=True)
-sys.stdin.read()
+from tests.emulated_aws import running
+with running() as url:
+    print(url, flush=True)
+    sys.stdin.read()
 """
 """A process of its own, because all servers of one process share their data."""
 
@@ -45,10 +46,11 @@ def run_account():
     """Point this process and its children to an empty account. Yield the cluster's OIDC provider."""
     streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
     with (
-        subprocess.Popen([sys.executable, "-c", _SERVER], **streams) as server,
+        subprocess.Popen([sys.executable, "-c", _SERVER], cwd=ROOT, text=True, **streams) as server,
         pytest.MonkeyPatch.context() as patch,
     ):
-        url = f"http://127.0.0.1:{int(server.stdout.readline())}"
+        url = server.stdout.readline().strip()
+        assert url, "moto did not start"
         for name in [name for name in os.environ if name.startswith("AWS_")]:
             patch.delenv(name)
         patch.setenv("AWS_ENDPOINT_URL", url)

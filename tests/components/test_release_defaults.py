@@ -36,6 +36,14 @@ def test_explicit_keys_win():
     assert settings.delivery.eventing_shared_triggers
 
 
+def test_name_of_a_repository_does_not_rename_the_role_of_the_same_name():
+    name = "knative-lambda-builder-dev"
+    declared = environment(defaults="v0.4", awsNameSuffix="b", registryServiceRepository=name)
+
+    assert declared["registry-service-repository"]["name"] == name
+    assert declared["roles-service-role"]["name"] == f"{name}-b"
+
+
 def test_unknown_release_is_rejected():
     with pytest.raises(SettingsError, match=r"defaults is '0\.4': .*v0\.4"):
         parse(defaults="0.4")

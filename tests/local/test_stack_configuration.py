@@ -85,6 +85,7 @@ async def test_warns_about_ignored_keys(write_stack, tmp_path, monkeypatch):
         ("config: {tenantIsolaton: true}", [], "did you mean tenantIsolation"),
         ("config: {}", ["--defaults=0.4"], "defaults is '0.4'"),
         ("config: {}", ["--engine=pulumi"], "engine is 'pulumi'"),
+        ("config: {defaults: 2026-01-01}", [], "defaults is not a plain value"),
         ("config: {", [], "cannot read"),
         ("", [], "has no mapping `config`"),
     ],
