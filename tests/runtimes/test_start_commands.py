@@ -47,7 +47,7 @@ def has_exited(process):
 
 @needs("bash")
 def test_command_runs_in_bash(run, project):
-    command = 'source ./start.sh; if [[ -z "$DEBUG" ]]; then echo "$MODE"; fi; true & wait; SERVER & wait -n'
+    command = 'source ./start.sh; if [[ -z "$DEBUG" ]]; then echo "$MODE"; fi; wait; SERVER & wait -n'
     run(project(f"web: {command}", "MODE=live"), **OWN).wait_for_line("live")
 
 
