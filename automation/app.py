@@ -293,6 +293,7 @@ class Automation:
         self.drift = DriftChecker(
             settings=settings.drift,
             stacks=deps.stacks,
+            list_stacks=deps.function_list.list_recent,
             clock=clock,
             system=system,
             cursor=deps.task_cursor(DRIFT),

@@ -11,7 +11,7 @@ module sets its interval. The tasks:
 - store the usage of tenants
 - detect drift
 - rescan deployed images
-- delete unused images
+- delete unused images and expired objects, and keep room on the in-cluster storage
 - reject expired plans
 - delete expired stages
 - restart functions after a change of secrets, and restore the previous values if that fails
@@ -27,8 +27,9 @@ stacks. Later sweeps read those that have changed.
 """
 
 import datetime
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
+from typing import Final
 
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
@@ -44,8 +45,10 @@ from automation.background.task_failures import SHARE_SECONDS
 from automation.background.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, TopologyRetries
 from automation.builds.build_starts import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
+from automation.compat.replicas import is_rolling_update
 from automation.concurrency.resources import Resources
-from automation.dependencies import Dependencies
+from automation.dependencies import Dependencies, utc_now
+from automation.durable import journal
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
@@ -61,7 +64,12 @@ from automation.invocations.statistics import StatisticsSource
 from automation.metering.records import HOUR, STORE_SECONDS
 from automation.outbox import audit_log
 from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
+from automation.periodic.polled_objects import PolledObjects
+from automation.plans import pending_plan_index
 from automation.ports import NULL_TRACER, Tracer
+from automation.retention import expiry
+from automation.retention.holds import HoldFinder
+from automation.retention.volume import Eviction, StorageVolume
 from automation.rollouts.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs import failure_recorder
@@ -69,9 +77,20 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.updates import secret_rotation
+from components import naming
 from components.delivery_modes import AMQP
-from components.manifests import registry_garbage
+from components.manifests import registry_garbage, storage_volume
 from monitor.events import Message
+
+POLLED_PREFIXES: Final = (
+    journal.DUE,
+    naming.AUDIT_EVENTS,
+    naming.DELAYED_EVENTS,
+    naming.SECRET_CHANGES,
+    naming.TEMPORARY_STAGES,
+    pending_plan_index.FOLDER,
+)
+"""What periodic tasks list to find their work."""
 
 
 def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automation:
@@ -111,12 +130,15 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.adapters.kubernetes.workloads import KubernetesWorkloads
     from automation.adapters.loki import Loki
     from automation.adapters.prometheus import PrometheusCalls
-    from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
+    from automation.adapters.s3 import ConditionalWriteCheck, S3Store
+    from automation.adapters.s3_retention import S3AgingObjects
     from automation.builds import wrappers
 
     scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
     prometheus, broker_uri = settings.functions.prometheus_uri, settings.delivery.broker_uri
-    stacks, objects = engine_factory.create(settings), S3Objects(settings)
+    stacks, objects = engine_factory.create(settings), S3AgingObjects(settings)
+    services = KubernetesRollouts(settings)
+    volume = StorageVolume(objects.measure_volume) if settings.has_cluster_storage else StorageVolume()
     loki = settings.functions.loki_uri
     pods = KubernetesFunctionLogs(settings)
     has_reports = settings.environment == "local" or not settings.triggers or settings.switching_to == AMQP
@@ -127,12 +149,14 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         tracer=tracer,
         wrappers=wrappers.read_wrappers(settings.runtimes_folder),
         stacks=stacks,
-        store=resources.add(S3Store(settings)),
-        objects=objects,
+        store=resources.add(S3Store(settings, require_room=volume.require_room_for_code)),
+        objects=PolledObjects(objects, POLLED_PREFIXES, lambda: is_rolling_update(services, utc_now())),
+        aging_objects=objects,
+        volume=volume,
         images=resources.add(ecr.create(settings)),
         builds=resources.add(KubernetesBuilds(settings)),
         build_logs=resources.add(KubernetesBuildLogs(settings)),
-        services=resources.add(KubernetesRollouts(settings)),
+        services=resources.add(services),
         pod_logs=pods,
         pod_lifetimes=pods.lifetimes,
         jobs=resources.add(KubernetesJobRuns(settings)),
@@ -203,6 +227,7 @@ def create_reconciler(deps: Dependencies, apply: ApplyObservation) -> Reconciler
     return Reconciler(
         settings=deps.settings,
         stacks=deps.stacks,
+        function_list=deps.function_list,
         jobs=deps.jobs,
         renewals=deps.renewals,
         outbox=deps.outbox,
@@ -257,6 +282,35 @@ def create_image_cleanup(deps: Dependencies) -> ImageCleanup:
         stage_expiries=deps.stage_expiries,
         clock=deps.clock,
     )
+
+
+def create_retention_tasks(deps: Dependencies) -> Iterator[PeriodicTask]:
+    """Yield the tasks that bound the storage."""
+    if (objects := deps.aging_objects) is None:
+        return
+    storage, clock = deps.settings.storage, deps.clock
+    holds = HoldFinder(
+        stacks=deps.stacks,
+        jobs=deps.jobs,
+        plans=deps.plans,
+        secret_changes=deps.secret_changes,
+        revision_code=deps.revision_code,
+    )
+    expired = expiry.ObjectExpiry(
+        settings=storage,
+        objects=objects,
+        holds=holds,
+        stacks=deps.stacks,
+        cursor=deps.task_cursor(expiry.TASK),
+        clock=clock,
+        system=deps.system,
+    )
+    yield PeriodicTask(expiry.TASK, expired.run_once, expiry.RETENTION_SECONDS, expired.next_interval)
+    if deps.settings.has_cluster_storage:
+        eviction = Eviction(
+            settings=storage, volume=deps.volume, objects=objects, find_holds=holds.find_runs, clock=clock
+        )
+        yield PeriodicTask("storage volume", eviction.run_once, 2 * storage_volume.REPORT_SECONDS)
 
 
 def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
@@ -339,6 +393,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(
             secret_rotation.TASK, rotation.continue_changes, rotation_seconds, rotation.next_interval
         ),
+        *create_retention_tasks(deps),
     ]
     if automation.meter:
         tasks.append(PeriodicTask("usage", automation.meter.run_once, STORE_SECONDS))

@@ -58,6 +58,8 @@ from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
+from automation.retention.expiry import AgingObjects
+from automation.retention.volume import StorageVolume
 from automation.rollouts.public_addresses import AddressReader, PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
@@ -132,6 +134,9 @@ class Dependencies:
     calls: StatisticsSource | None = None
     collected_logs: CollectedLogs | None = None
     """Function logs that another system collects. None means that the control plane stores them."""
+    aging_objects: AgingObjects | None = None
+    """None means that nothing expires."""
+    volume: StorageVolume = field(default_factory=StorageVolume)
     workloads: Workloads | None = None
     pod_lifetimes: Callable[[], PodLifetimes] | None = None
     """Starts the pod watch and returns what it has seen. None means that usage is not metered."""

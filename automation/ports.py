@@ -46,6 +46,8 @@ class Snapshot:
     """Type of each resource that the stack has or may have created, by name. Only `outputs` sets it."""
     services: Sequence[Mapping[str, Any]] = field(default=(), compare=False)
     """The Knative Service as it was last applied, and as a pending request may have changed it."""
+    objects: Sequence[dict[str, Any]] = field(default=(), compare=False, repr=False)
+    """The engine's record of each object. Only `outputs` sets it."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state, or None if there is none. Raises UnreadableRecord."""
@@ -104,11 +106,12 @@ class DeploymentEngine(Protocol):
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
         """Return the changes that `up` would make, without making them. Raises the errors of `up`."""
 
-    def drift(self, stack: str) -> tuple[Step, ...]:
+    def drift(self, stack: str, snapshot: Snapshot | None = None) -> tuple[Step, ...]:
         """Return the resources that differ from their records. Changes nothing and takes no lock.
 
         Build Jobs are not checked, because they expire automatically. In a difference, `before` is the
-        recorded value and `after` is the live value. Raises the errors of `up`.
+        recorded value and `after` is the live value. A `snapshot` from `outputs` saves reading the stack.
+        Raises the errors of `up`.
         """
 
     def remove(self, stack: str, *, expect: str) -> None:
@@ -125,6 +128,9 @@ class DeploymentEngine(Protocol):
 
     def remove_abandoned_locks(self) -> None:
         """Remove the locks of holders that no longer run. Raises DependencyUnavailable."""
+
+    def remove_leftovers(self, should_stop: Callable[[], bool]) -> None:
+        """Delete the backups that earlier releases and interrupted removals left of deleted functions."""
 
     def is_unsafe(self) -> bool:
         """Return whether the storage ignores conditional writes, so that only locks protect the state."""

@@ -69,15 +69,23 @@ _RESERVED_SUFFIX: Final = re.compile(r"-(\d{5}(-private|-deployment)?|dlx)$")
 _HASHED_SECRET_PREFIX: Final = re.compile(rf"\.[0-9a-f]{{{_HASH_DIGITS}}}-$")
 _INVALID_CHARACTERS: Final = re.compile(r"[^a-z0-9]+")
 
-EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
+CONTEXTS: Final = "build-context/"
+BUILDS: Final = "builds/"
+LOGS: Final = "logs/"
+EXPIRING: Final = (CONTEXTS, BUILDS, "runs/", LOGS)
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
 
-CONTEXTS: Final = "build-context/"
 CONTEXT_SIZES: Final = f"{CONTEXTS}_sizes/"
 """Prefix of the empty objects that index uploads and contexts by tenant. No function has this name."""
 
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
+HEARTBEATS: Final = f"{DURABLE_RUNS}replicas/"
+"""Prefix of the replicas' heartbeats. A replica that is killed leaves its own."""
+RETAINED_BUILDS: Final = "retained-builds/"
+"""Prefix of the copies of retained revisions' build documents, in the bucket of functions' stacks."""
+WRITE_MARKER: Final = "write-marker"
+"""Key of the object that tells idle replicas to list again, in the bucket of functions' stacks."""
 NAME_CLAIMS: Final = "names/"
 """Prefix of the objects that record the owners of names, in the bucket of functions' stacks."""
 SECRET_INDEX: Final = "secret-index/"  # noqa: S105 - a folder
@@ -346,6 +354,11 @@ def tenant_of_context(key: str) -> str:
 def revision_code_folder(stack: str) -> str:
     """Return the folder with the code of a function's revisions, by the name of its stack."""
     return f"code/{stack}/"
+
+
+def retained_build_key(key: str) -> str:
+    """Return where a key or a folder below `builds/` is copied while a revision needs it."""
+    return RETAINED_BUILDS + key.removeprefix(BUILDS)
 
 
 def own_source_prefix(third_party_id: str, parser_id: str) -> str:

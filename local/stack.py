@@ -25,7 +25,8 @@ from local.stack_configuration import PROJECT, StackConfiguration
 ROOT = Path(__file__).resolve().parent.parent
 PASSPHRASE = "local"  # noqa: S105 - protects nothing: the state of an emulator, on its own disk
 SERVICE_ACCOUNT = "knative-lambda-builder"
-_TOKEN_SECONDS = 7 * 24 * 3600
+_TOKEN_SECONDS = 10 * 365 * 24 * 3600
+"""Nothing renews the control plane's token while the platform runs."""
 _KUBECONFIG = re.compile(r'(?<="kubeconfig":)\s*"(?:[^"\\]|\\.)*/([\w-]+)"')
 """Matches the kubeconfig path in a stack's state, which the engine uses to read objects."""
 _HISTORY_LIMIT = 20

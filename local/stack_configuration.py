@@ -15,7 +15,12 @@ from local.emulator.addresses import ENVIRONMENT
 PROJECT: Final = "knative-lambda"
 FILE = Path(__file__).resolve().parent.parent / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml"
 
-_LOCAL_DEFAULTS: Final = {"environment": ENVIRONMENT, "serviceConsole": "true", "driftChecksPerMinute": "0"}
+_LOCAL_DEFAULTS: Final = {
+    "environment": ENVIRONMENT,
+    "serviceConsole": "true",
+    "driftChecksPerMinute": "0",
+    "storageExpiry": "true",
+}
 _EMULATED_GROUPS: Final = {"registry", "scan", "storage"}
 _EMULATED_KEYS: Final = {
     *("buildExecutorImage", "buildPythonImage", "buildNodejsImage", "buildGoImage", "buildGoRunImage"),
@@ -26,8 +31,9 @@ _EMULATED_KEYS: Final = {
 _INDIRECT_KEYS: Final = {
     *("defaults", "eventingDelivery", "eventingSwitch", "buildMaxFileMib", "buildMaxTotalMib"),
     *("serviceLogLevel", "serviceSourceRate", "serviceSourceBurst", "notifiNamespace", "notifiVariables"),
+    *("storageContextDays", "storageExpiry"),
 }
-"""Keys that apply although they declare no variable of the control plane."""
+"""Keys that apply although their group is emulated, or they declare no variable of the control plane."""
 
 
 @dataclass(frozen=True)

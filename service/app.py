@@ -257,6 +257,7 @@ def _create_user_endpoints(
         health_monitor=automation.health_monitor,
         renewals=deps.renewals,
         task_failures=automation.task_failures,
+        volume=deps.volume,
         broker=deps.broker,
         images=deps.images,
         system=deps.system,

@@ -20,9 +20,9 @@ from typing import IO, Any, Final, NamedTuple
 import botocore.session
 from botocore import handlers
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import ClientError
 
-from automation.adapters.s3_errors import error_text, translate_errors
+from automation.adapters.s3_errors import is_full, translate_errors, translate_object_errors
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.ports import ByteStream, ObjectLocation
 from automation.settings import AutomationSettings
@@ -63,7 +63,14 @@ class Chunk(NamedTuple):
 class S3Store:
     """A SourceStore: reads code from any bucket that the credentials allow, and stores contexts in one."""
 
-    def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
+    def __init__(
+        self,
+        settings: AutomationSettings,
+        system: System = REAL,
+        require_room: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._require_room = require_room
+        self._was_full = False
         self._context_bucket = settings.context_bucket
         self._source_bucket = settings.source_bucket
         self._limits = settings.source_limits
@@ -84,7 +91,8 @@ class S3Store:
         return code
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
-        with translate_errors(f"s3://{self._context_bucket}/{key}", ours=True):
+        self._require_room()
+        with translate_errors(f"s3://{self._context_bucket}/{key}", ours=True), self._notice_full_storage():
             size = archive.seek(0, io.SEEK_END)
             archive.seek(0)
             if folder := _size_folder(key):  # First, so that no stored object is missing from the index.
@@ -126,11 +134,23 @@ class S3Store:
     def check(self) -> None:
         with translate_errors(f"s3://{self._context_bucket}", ours=True):
             self._s3.client.head_bucket(Bucket=self._context_bucket)
+            if self._was_full:
+                probe_write(self._s3, self._context_bucket)
+                self._was_full = False
 
     def close(self) -> None:
         """Close all connections after the reads in progress finish."""
         self._threads.shutdown(cancel_futures=True)
         self._s3.client.close()
+
+    @contextmanager
+    def _notice_full_storage(self) -> Iterator[None]:
+        """Full storage still responds to reads, so make `check` write until there is room again."""
+        try:
+            yield
+        except ClientError as error:
+            self._was_full |= is_full(error)
+            raise
 
     def _in_context_bucket(self, key: str) -> ObjectLocation:
         return ObjectLocation(bucket=self._context_bucket, key=key)
@@ -199,6 +219,11 @@ class S3Store:
         return members
 
 
+def probe_write(s3: S3Client, bucket: str) -> None:
+    """Write a small object, which fails if the storage is full."""
+    s3.put(bucket, f"{naming.BUILDS}write-probe", bytes(4096))
+
+
 def _size_folder(key: str) -> str:
     """Return the folder with the index entry of an upload or a context. Empty for any other key.
 
@@ -216,7 +241,7 @@ def _to_member(key: str, size: int, etag: str | None) -> Member:
 def create_client(settings: AutomationSettings, system: System = REAL) -> S3Client:
     """Return a client for the storage in the settings."""
     session = create_session()
-    # Leave timestamps in responses as strings. Parsing one costs 0.3 ms, and none is used.
+    # Leave timestamps in responses as strings. Parsing one costs 0.3 ms, and few are used.
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     if settings.access_key_id:
         session.set_credentials(settings.access_key_id, settings.secret_access_key)
@@ -278,10 +303,12 @@ _DURABLE_PREFIXES: Final = (
     naming.DELAYED_EVENTS,
     naming.DURABLE_RUNS,
     naming.NAME_CLAIMS,
+    naming.RETAINED_BUILDS,
     naming.SECRET_CHANGES,
     naming.SECRET_INDEX,
     naming.TEMPORARY_STAGES,
     naming.USAGE,
+    naming.WRITE_MARKER,
 )
 
 
@@ -294,16 +321,16 @@ class S3Objects:
         self._s3 = create_client(settings, system)
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             self._s3.put(*self._locate(key), body, content_type)
 
     def create(self, key: str, body: bytes) -> bool:
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             return self._s3.create(*self._locate(key), body)
 
     def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
         location = self._locate(key)
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             for _ in range(_CONDITIONAL_ATTEMPTS):
                 current, etag = self._s3.get_with_etag(*location) or (None, None)
                 if (body := change(current)) is None:
@@ -321,15 +348,15 @@ class S3Objects:
             return True
 
     def delete(self, key: str) -> None:
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             self._s3.delete(*self._locate(key))
 
     def get(self, key: str) -> bytes | None:
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             return self._s3.get(*self._locate(key))
 
     def stream(self, key: str) -> ByteStream | None:
-        with _translate_object_errors(key):
+        with translate_object_errors(key):
             body = self._s3.open(*self._locate(key))
         return _Body(key, body) if body else None
 
@@ -337,7 +364,7 @@ class S3Objects:
         bucket, full_prefix = self._locate(prefix)
         folder = full_prefix.removesuffix(prefix)
         first_page_options = {"MaxKeys": FIRST_PAGE_SIZE, **({"StartAfter": folder + after} if after else {})}
-        with _translate_object_errors(prefix):
+        with translate_object_errors(prefix):
             for page in self._s3.pages(bucket, full_prefix, first_page_options):
                 yield from (item["Key"].removeprefix(folder) for item in page.get("Contents", ()))
 
@@ -359,20 +386,12 @@ class _Body:
         self._stream = body
 
     def read(self) -> bytes:
-        with _translate_object_errors(self._key):
+        with translate_object_errors(self._key):
             data: bytes = self._stream.read(STREAM_BYTES)
         return data
 
     def close(self) -> None:
         self._stream.close()
-
-
-@contextmanager
-def _translate_object_errors(key: str) -> Iterator[None]:
-    try:
-        yield
-    except (ClientError, BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage request for {key} failed: {error_text(error)}") from error
 
 
 class ConditionalWriteCheck:

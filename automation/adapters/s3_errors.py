@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from http import HTTPStatus
 from typing import Final
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -33,6 +34,22 @@ def translate_errors(
         ) from error
     except (BotoCoreError, OSError) as error:
         raise DependencyUnavailable(f"storage did not respond for {url}: {error_text(error)}") from error
+
+
+@contextmanager
+def translate_object_errors(subject: str) -> Iterator[None]:
+    """Convert the errors of a request for one of the platform's own objects."""
+    try:
+        yield
+    except (ClientError, BotoCoreError, OSError) as error:
+        raise DependencyUnavailable(f"storage request for {subject} failed: {error_text(error)}") from error
+
+
+def is_full(error: ClientError) -> bool:
+    """Return whether the storage has no room for a write."""
+    return bool(
+        error.response.get("ResponseMetadata", {}).get("HTTPStatusCode") == HTTPStatus.INSUFFICIENT_STORAGE
+    )
 
 
 def _to_platform_error(

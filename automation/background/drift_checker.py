@@ -18,7 +18,7 @@ from automation.functions.drift import DriftedResource, drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved
 from automation.periodic.periodic_tasks import Isolated
 from automation.periodic.task_leases import Position, TaskCursor
-from automation.ports import DeploymentEngine
+from automation.ports import DeploymentEngine, StackEntry
 from components.settings.drift import ALL_KINDS, DriftSettings
 from kn_common.system import System
 
@@ -48,6 +48,7 @@ class DriftChecker:
         *,
         settings: DriftSettings,
         stacks: DeploymentEngine,
+        list_stacks: Callable[[str], Iterable[StackEntry]],
         clock: Callable[[], datetime.datetime],
         system: System,
         cursor: TaskCursor,
@@ -55,6 +56,7 @@ class DriftChecker:
     ) -> None:
         self._settings = settings
         self._stacks = stacks
+        self._list_stacks = list_stacks
         self._clock = clock
         self._cursor = cursor
         self._apply = apply
@@ -77,7 +79,7 @@ class DriftChecker:
         return sum(self._try_check_stack(stack) for stack in due if not should_stop())
 
     def _stack_names(self, after: str) -> Iterator[str]:
-        return (stack.name for stack in self._stacks.list_stacks(after=after))
+        return (stack.name for stack in self._list_stacks(after))
 
     def check(self, function: FunctionId) -> None:
         """Check one function now, and repair it if the policy allows. Raises PlatformError."""
@@ -95,7 +97,7 @@ class DriftChecker:
         state = snapshot.state()
         if state is None or state.deployment is None:
             return False
-        resources = drifted_resources(self._stacks.drift(stack))
+        resources = drifted_resources(self._stacks.drift(stack, snapshot))
         if not resources and state.drift and self._may_heal(state.drift.resources):
             # An earlier repair was interrupted. Complete it.
             self._heal(state.function)

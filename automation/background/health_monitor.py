@@ -124,7 +124,7 @@ class HealthMonitor:
         deployed = list(self._services.list_functions())
         self._summaries = {
             FunctionId.from_json(entry): _FunctionSummary.from_json(entry)
-            for entry in self._function_list.summaries()
+            for entry in self._function_list.recent_summaries()
         }
         self.broken = frozenset(
             function for function, summary in self._summaries.items() if summary.is_broken

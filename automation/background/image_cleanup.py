@@ -17,7 +17,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Set
 from typing import Final, Protocol
 
-from automation.builds.built_images import TAG_OR_DIGEST, BuiltImages, OwnImages
+from automation.builds.built_images import TAG_OR_DIGEST, UNUSED_IMAGES, BuiltImages, OwnImages
 from automation.errors import DependencyUnavailable
 from automation.functions import serialization
 from automation.periodic.periodic_tasks import ShouldStop
@@ -25,8 +25,6 @@ from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
 from automation.quotas.stage_expiries import Expiries
 
-_UNUSED_KEY: Final = "builds/unused-images.json"
-"""Maps each unused digest to the time of the first pass that found it unused."""
 _DIGEST_PREFIX: Final = "sha256:"
 _LOG: Final = logging.getLogger(__name__)
 
@@ -112,20 +110,20 @@ class ImageCleanup:
             # The replies to earlier events name images that the function no longer needs.
             record = {**json.loads(snapshot.outputs[serialization.RECORD]), "handled": None}
             pending = (
-                self._plans.read_event(state.pending_approval.plan_id) if state.pending_approval else None
+                self._plans.read_event_body(state.pending_approval.plan_id) if state.pending_approval else ""
             )
-            yield json.dumps(record) + (pending or b"").decode(), self._own_images.find_in(state)
+            yield json.dumps(record) + pending, self._own_images.find_in(state)
         yield " ".join(self._built_images.list_reusable(now)), frozenset()
         for workload in self._workloads.list_all():
             yield json.dumps(workload), frozenset()
 
     def _start_grace_periods(self, unused: Set[str]) -> list[str]:
         """Record since when these digests are unused, and return those whose grace period is over."""
-        now, previous = self._clock(), _parse_times(self._objects.get(_UNUSED_KEY))
+        now, previous = self._clock(), _parse_times(self._objects.get(UNUSED_IMAGES))
         unused_since = {digest: previous.get(digest, now) for digest in sorted(unused)}
         if unused_since != previous:
             body = json.dumps({digest: since.isoformat() for digest, since in unused_since.items()})
-            self._objects.put(_UNUSED_KEY, body.encode(), "application/json")
+            self._objects.put(UNUSED_IMAGES, body.encode(), "application/json")
         return [digest for digest, since in unused_since.items() if now - since >= self._grace_period]
 
 

@@ -14,6 +14,7 @@ from typing import Final
 
 from automation.background.renewals import Renewals
 from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.steps import JOB
 from automation.functions.inputs import Observation, Reconcile
 from automation.functions.program import function_program, replay_test_job
@@ -37,6 +38,7 @@ class Reconciler:
         *,
         settings: AutomationSettings,
         stacks: DeploymentEngine,
+        function_list: FunctionList,
         jobs: JobCluster,
         renewals: Renewals,
         outbox: Outbox | None,
@@ -45,6 +47,7 @@ class Reconciler:
     ) -> None:
         self._settings = settings
         self._stacks = stacks
+        self._function_list = function_list
         self._jobs = jobs
         self._renewals = renewals
         self._outbox = outbox
@@ -60,7 +63,7 @@ class Reconciler:
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Return the number of reconciled stacks. Raises DependencyUnavailable if listing fails."""
         up_to_date, out_of_date = dict[str, str](), dict[str, str]()
-        stacks = list(self._stacks.list_stacks())
+        stacks = self._function_list.refresh_listing()
         with Isolated("failed to remove abandoned locks"):
             self._stacks.remove_abandoned_locks()
         for stack in stacks:
@@ -82,6 +85,7 @@ class Reconciler:
         """Return the version of an out-of-date stack, or "". Update it if it has waited for one run."""
         snapshot = self._stacks.outputs(stack.name)
         state = snapshot.state()
+        self._function_list.cache_summary(stack, state)
         # the replica that recorded the events may have crashed before sending them
         if state and self._outbox:
             self._outbox.schedule_abandoned(stack.name, state, self._clock())

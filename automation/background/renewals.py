@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation.compat.replicas import ReplicaLister
+from automation.compat.replicas import ReplicaLister, is_rolling_update
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import applied_settings
@@ -119,10 +119,7 @@ class Renewals:
 
     def is_rolling_update(self) -> bool:
         """Whether replicas of the control plane may have different settings. Raises DependencyUnavailable."""
-        now = self._clock()
-        # The pod of an unreachable node is listed long after the deadline of its deletion.
-        running = (one for one in self._replicas.list_replicas() if not one.stops_at or one.stops_at > now)
-        return len({replica.template_hash for replica in running}) > 1
+        return is_rolling_update(self._replicas, self._clock())
 
     def _renew_next(self, apply: ApplyObservation, should_stop: Callable[[], bool]) -> int:
         due = self._list_due()

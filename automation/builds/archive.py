@@ -1,4 +1,4 @@
-"""Stores build entries and logs in a bucket. The bucket's lifecycle policy deletes them."""
+"""Stores build entries and logs in a bucket. They expire after `storageContextDays`."""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -16,6 +16,7 @@ from automation.builds.entries import (
 )
 from automation.concurrency.listings import Scan
 from automation.ports import ByteStream, ObjectStore
+from components import naming
 from kn_common.system import REAL, System
 
 _MAX_ENTRIES_PER_ID: Final = 20
@@ -43,7 +44,14 @@ class Archive:
 
     def find(self, build_id: str, tenant: str = "") -> Entry | None:
         """Return the latest build with this ID, or None. Senders choose IDs, so tenants may share one."""
-        keys, entries = self.objects.keys(entries_folder(build_id)), list[Entry]()
+        return self._find_in(entries_folder(build_id), tenant)
+
+    def find_retained(self, build_id: str, tenant: str = "") -> Entry | None:
+        """Like `find`, for an expired build whose revision is retained."""
+        return self._find_in(naming.retained_build_key(entries_folder(build_id)), tenant)
+
+    def _find_in(self, folder: str, tenant: str) -> Entry | None:
+        keys, entries = self.objects.keys(folder), list[Entry]()
         while len(entries) < _MAX_ENTRIES_PER_ID and (batch := list(islice(keys, _MAX_ENTRIES_PER_ID))):
             entries += (entry for entry in self._load(batch) if entry.function.matches(tenant))
         return max(entries, key=lambda entry: entry.requested_at, default=None)

@@ -76,8 +76,10 @@ def _key(third_party_id: str, base_layers_hash: str) -> str:
     return f"{_IMAGES_FOLDER}/{third_party_id}/{base_layers_hash}.json"
 
 
-_OWN_FOLDER: Final = "builds/own-images/"
+OWN_IMAGES: Final = "builds/own-images/"
 """Has an empty object for each tag and digest that a build has pushed."""
+UNUSED_IMAGES: Final = "builds/unused-images.json"
+"""Maps each unused digest to the time of the first pass of the cleanup that found it unused."""
 TAG_OR_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|[\w.-]+")
 """Matches every word that could be a digest or a tag."""
 
@@ -117,13 +119,13 @@ class OwnImages:
 
     def list_all(self) -> set[str]:
         """Return the recorded tags and digests. Raises DependencyUnavailable."""
-        return {key.removeprefix(_OWN_FOLDER) for key in self._objects.keys(_OWN_FOLDER)}
+        return {key.removeprefix(OWN_IMAGES) for key in self._objects.keys(OWN_IMAGES)}
 
     def add(self, references: Set[str]) -> None:
         """Record tags and digests. Raises DependencyUnavailable."""
         for reference in sorted(references):
-            self._objects.put(_OWN_FOLDER + reference, b"", "text/plain")
+            self._objects.put(OWN_IMAGES + reference, b"", "text/plain")
 
     def forget(self, reference: str) -> None:
         """Remove the record of a tag or a digest. Raises DependencyUnavailable."""
-        self._objects.delete(_OWN_FOLDER + reference)
+        self._objects.delete(OWN_IMAGES + reference)

@@ -118,7 +118,7 @@ class BuildQueries:
         self._readers.close()
 
     def _find(self, build_id: str, tenant: str, *, preview: bool) -> Entry | None:
-        stored = self._archive.find(build_id, tenant)
+        stored = self._archive.find(build_id, tenant) or self._archive.find_retained(build_id, tenant)
         entry = self._refresh(stored) if stored else None
         if entry and preview and not entry.logs_preview:
             with contextlib.suppress(PlatformError):

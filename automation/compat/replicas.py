@@ -63,6 +63,13 @@ _SPEC_FIELDS: Final = {
 }
 
 
+def is_rolling_update(cluster: ReplicaLister, now: datetime.datetime) -> bool:
+    """Return whether the replicas may differ in their release or settings. Raises PlatformError."""
+    # The pod of an unreachable node is listed long after the deadline of its deletion.
+    running = (one for one in cluster.list_replicas() if not one.stops_at or one.stops_at > now)
+    return len({replica.template_hash for replica in running}) > 1
+
+
 def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
     """Raise ReplicaOutdated if a running replica does not support a field that the event sets."""
     values = {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}

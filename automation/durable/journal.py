@@ -32,12 +32,12 @@ from automation.durable.journal_entries import Entry
 from automation.durable.operations import RequestRejected
 from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable
-from components.naming import DURABLE_RUNS
+from components.naming import DURABLE_RUNS, HEARTBEATS
 from kn_common.system import REAL, System
 
 JOURNALS: Final = DURABLE_RUNS + "journals/"
 DUE: Final = DURABLE_RUNS + "due/"
-REPLICAS: Final = DURABLE_RUNS + "replicas/"
+REPLICAS: Final = HEARTBEATS
 _SNAPSHOT: Final = "snapshot"
 _DIGITS: Final = 8
 _THREADS: Final = 16

@@ -144,6 +144,7 @@ class Checkpoint:
             is_ahead=self.has_unrecorded_changes
             or any(kind != DELETING for kind, _ in self.pending.values()),
             resources={name: resource["type"] for name, resource in (self.objects | pending).items()},
+            objects=list(self.objects.values()),
             services=[
                 resource["inputs"]
                 for resource in (*self.objects.values(), *pending.values())

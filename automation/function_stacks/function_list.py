@@ -21,6 +21,7 @@ from automation.functions.state import FunctionState
 from automation.functions.status import status_of
 from automation.ports import DeploymentEngine, StackEntry
 from components import naming
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
@@ -36,6 +37,7 @@ MAX_CACHED: Final = 20_000
 
 _LOG: Final = logging.getLogger(__name__)
 
+_SHARED_LISTING_SECONDS: Final = 60.0
 _READERS: Final = 8
 """Number of stacks read in parallel. Each read from a bucket takes tens of milliseconds."""
 
@@ -77,6 +79,22 @@ class FunctionList:
         self._cache: dict[str, tuple[str, str]] = {}
         """Version mark and JSON summary by stack."""
         self._lock = system.lock()
+        self._shared_listing = ExpiringCache[None, list[StackEntry]](_SHARED_LISTING_SECONDS, system)
+
+    def refresh_listing(self) -> list[StackEntry]:
+        """List all stacks, and share the result with `list_recent`. Raises DependencyUnavailable."""
+        return self._shared_listing.put(None, list(self._engine.list_stacks()))
+
+    def list_recent(self, after: str = "") -> Iterator[StackEntry]:
+        """Yield the stacks as they were up to a minute ago, for background tasks."""
+        if (stacks := self._shared_listing.get(None)) is None:
+            return self._engine.list_stacks(after=after)
+        return (stack for stack in stacks if stack.name > after)
+
+    def recent_summaries(self) -> Iterator[FunctionSummaryJson]:
+        """Yield the `summary` of each function in `list_recent`. Raises DependencyUnavailable."""
+        texts = (self._get_cached_summary(stack) or self._read(stack) for stack in self.list_recent())
+        return filter(None, map(json.loads, texts))
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""

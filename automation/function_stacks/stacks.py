@@ -20,6 +20,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from itertools import takewhile
 from typing import Final
 
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
@@ -31,7 +32,13 @@ from automation.function_stacks.update import Update
 from automation.functions.plan_model import Step
 from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved
 from components.declarations import Program
-from kn_common.state_storage.errors import BackendError, ConcurrentUpdateError, Replaced, StackError
+from kn_common.state_storage.errors import (
+    BackendError,
+    CheckpointRefused,
+    ConcurrentUpdateError,
+    Replaced,
+    StackError,
+)
 from kn_common.state_storage.locks import StackMutexes
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
@@ -58,10 +65,10 @@ class StoredStacks:
         with translate_errors(stack):
             return self._read(StackRef(self._project, stack)).snapshot()
 
-    def drift(self, stack: str) -> tuple[Step, ...]:
+    def drift(self, stack: str, snapshot: Snapshot | None = None) -> tuple[Step, ...]:
         steps = []
         with translate_errors(stack):
-            for recorded in self._read(StackRef(self._project, stack)).objects.values():
+            for recorded in (snapshot or self.outputs(stack)).objects:
                 if recorded["type"] == JOB:
                     continue
                 live = self._objects.live(recorded["inputs"])
@@ -79,6 +86,14 @@ class StoredStacks:
     def check(self) -> None:
         with translate_errors("*"):
             self._storage.check()
+
+    def remove_leftovers(self, should_stop: Callable[[], bool]) -> None:
+        with translate_errors("*"):
+            for ref, backup in takewhile(lambda _: not should_stop(), self._storage.retired(self._project)):
+                # Any other backup is all that is left of a function whose checkpoint was lost.
+                with contextlib.suppress(CheckpointRefused):
+                    if not Checkpoint(ref, self._config, backup, self._system).objects:
+                        self._storage.remove_leftovers(ref)
 
     def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
         with self._storage.annotate_errors(ref):
@@ -137,7 +152,7 @@ class FunctionStacks(StoredStacks):
             if not state.is_new:
                 # Deletes are unconditional. The long lease blocks other writers until the delete completes.
                 state.worker = {"host": self._holder}
-                self._storage.remove(ref, last_write=state.encode((), "removed"))
+                self._storage.remove(ref, backups=True, last_write=state.encode((), "removed"))
             return ""
 
         self._run_exclusively(stack, change)

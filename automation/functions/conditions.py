@@ -52,9 +52,10 @@ class Reason(enum.StrEnum):
     UNKNOWN = "FunctionsUnknown"
     STALLED = "DeliveryStalled"
     DEAD_LETTERS = "DeadLetters"
+    VOLUME_FILLING = "StorageVolumeFilling"
     TASK_FAILING = "BackgroundTaskFailing"
     SETTINGS_PENDING = "SettingsNotApplied"
-    """These six apply to an environment."""
+    """These seven apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)

@@ -8,6 +8,7 @@ from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
 from automation.functions.remedies import trigger_remedies
+from components.manifests import storage_volume
 
 _DEPENDENCY_NAMES: Final = {
     "storage": "The code storage",
@@ -55,6 +56,8 @@ class EnvironmentObservations:
     """The functions that lag behind the environment's settings, or None if that is not known yet."""
     failing_tasks: Sequence[Mapping[str, Any]] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
+    volume_shortage: str = ""
+    """What is running out on the volume of the in-cluster storage."""
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not replayed automatically."""
@@ -106,6 +109,16 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         title = f"The state backend is missing {texts.pluralize(len(observed.unknown), 'function')}"
         conditions += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
+        ]
+    if observed.volume_shortage:
+        conditions += [
+            Condition(
+                reason=Reason.VOLUME_FILLING,
+                title="The storage's volume is filling up",
+                cause=f"{observed.volume_shortage}; an operator should {storage_volume.REMEDY}",
+                note="Logs and invocation histories are the first to be dropped.",
+                remedies=doctor,
+            )
         ]
     conditions += _lag_conditions(observed.lagging)
     conditions += [

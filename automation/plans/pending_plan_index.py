@@ -6,8 +6,10 @@ the plan is still pending. The next sweep writes any missing objects. A change o
 own, and is listed under the first function whose gates hold it.
 """
 
+import base64
 import contextlib
 import datetime
+import json
 import logging
 import re
 from collections.abc import Callable, Iterator
@@ -34,10 +36,10 @@ DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
 MAX_LIMIT: Final = function_list.MAX_LIMIT
 
 FOLDER: Final = "builds/plans/"
-"""Folder of the index objects. It is under `builds/`, so the bucket's lifecycle expires them."""
+"""Folder of the index objects. It is under `builds/`, so they expire."""
 
 EVENTS_FOLDER: Final = "builds/parked-events/"
-"""Folder of the pending plans' original events, by plan ID. The lifecycle expires them too."""
+"""Folder of the pending plans' original events, by plan ID. They expire too."""
 
 PAGE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
@@ -159,9 +161,14 @@ class PendingPlanIndex:
         """Return a plan's stored event, or None. Raises DependencyUnavailable."""
         return self._objects.get(EVENTS_FOLDER + plan_id) or None
 
+    def read_event_body(self, plan_id: str) -> str:
+        """Return the body of a plan's event, to search it for references. Raises DependencyUnavailable."""
+        stored = self.read_event(plan_id)
+        return base64.b64decode(json.loads(stored)["body"]).decode(errors="replace") if stored else ""
+
     def erase_event(self, plan_id: str) -> None:
         """Erase the event of a decided plan, because it may contain secrets. Does not raise."""
-        with contextlib.suppress(PlatformError):  # the bucket's lifecycle deletes it later
+        with contextlib.suppress(PlatformError):  # it expires later
             self._objects.put(EVENTS_FOLDER + plan_id, b"", "application/json")
 
     def expired(self, since: datetime.datetime, until: datetime.datetime) -> list[FunctionId]:

@@ -32,7 +32,7 @@ from automation.provenance.sbom import read_scanner_log, validate_sbom
 from automation.provenance.signatures import sign_statement
 from automation.provenance.statements import build_statement
 from automation.settings import AutomationSettings
-from components import stages
+from components import naming, stages
 from kn_common.system import REAL, System
 
 MAX_SEARCH_RESULTS: Final = 100
@@ -145,17 +145,19 @@ class ProvenanceQueries:
 
     async def attestation(self, build: Entry) -> bytes | None:
         """Return the stored attestation of a build, or None if there is none."""
-        return await self._readers.run(
-            lambda: self._objects.get(_artifact_key("attestations", build)), requester()
-        )
+        return await self._readers.run(lambda: self._read_artifact("attestations", build), requester())
 
     async def sbom(self, build: Entry) -> bytes | None:
         """Return the stored SBOM of a build's image, or None if there is none."""
-        return await self._readers.run(lambda: self._objects.get(_artifact_key("sboms", build)), requester())
+        return await self._readers.run(lambda: self._read_artifact("sboms", build), requester())
 
     def close(self) -> None:
         """Stop accepting queries."""
         self._readers.close()
+
+    def _read_artifact(self, kind: str, build: Entry) -> bytes | None:
+        key = _artifact_key(kind, build)
+        return self._objects.get(key) or self._objects.get(naming.retained_build_key(key))
 
     def _read_chains(self, scope: str, *prefixes: str) -> list[Chain]:
         found = (key for prefix in prefixes for key in self._objects.keys(prefix))

@@ -195,15 +195,13 @@ class InvocationHistory:
 
     def save_report(self, function: FunctionId, report: Json) -> None:
         """Store the per-invocation results of a replay test, replacing the previous report."""
-        self._objects.put(
-            f"{_REPLAY_REPORTS_PREFIX}{function}", json.dumps(report).encode(), "application/json"
-        )
+        self._objects.put(report_key(function), json.dumps(report).encode(), "application/json")
 
     def report(
         self, function: FunctionId, replay_test: str, *, with_data: bool
     ) -> list[ReplayedInvocationJson]:
         """Return the per-invocation results of a replay test. Empty if it is not the latest test."""
-        stored = json.loads(self._objects.get(f"{_REPLAY_REPORTS_PREFIX}{function}") or "{}")
+        stored = json.loads(self._objects.get(report_key(function)) or "{}")
         results: list[ReplayedInvocationJson] = stored["calls"] if stored.get("id") == replay_test else []
         if with_data:
             return results
@@ -324,6 +322,11 @@ def is_durable(pod: Json) -> bool:
     """Whether a pod's function is durable, according to its environment variables."""
     containers = pod.get("spec", {}).get("containers") or ()
     return any(plain_values(container).get("DURABLE") == "true" for container in containers)
+
+
+def report_key(function: FunctionId) -> str:
+    """Return the key of the report of a function's latest replay test."""
+    return f"{_REPLAY_REPORTS_PREFIX}{function}"
 
 
 def _key(function: FunctionId) -> str:

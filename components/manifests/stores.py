@@ -5,11 +5,11 @@ forwards a loopback port of each node to the registry. It uses the node's networ
 plugin supports a `hostPort` on the loopback address.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from components.manifests import registry_garbage
+from components.manifests import registry_garbage, storage_volume
 from components.manifests.containers import (
     NO_API_ACCESS,
     from_secret,
@@ -153,7 +153,7 @@ def deployment(store: str, args: StoresArgs, secret_version: Any) -> Manifest:
         "readinessProbe": {"tcpSocket": {"port": _PORTS[store]}, "periodSeconds": 3},
         "resources": resources((f"{cpu}m", "64Mi"), (f"{max(cpu, 1000)}m", "512Mi")),
         "securityContext": restricted(),
-        **(_configure_registry(args) if store == REGISTRY else _configure_storage(args.buckets)),
+        **(_configure_registry(args) if store == REGISTRY else _configure_storage(args)),
     }
     pod = {
         **NO_API_ACCESS,
@@ -236,13 +236,11 @@ def _configure_registry(args: StoresArgs) -> Manifest:
     return registry_garbage.add_collection(container, args.unused_image_minutes, args.cache_repository)
 
 
-def _configure_storage(buckets: Sequence[str]) -> Manifest:
-    # Each folder is a bucket. The volume's root is not used, because it can have `lost+found`.
-    root = f"{_DATA}/buckets"
-    script = f'mkdir -p {root} && cd {root} && mkdir -p "$@" && exec versitygw --quiet posix {root}'
+def _configure_storage(args: StoresArgs) -> Manifest:
     environment = {"VGW_PORT": f":{_PORTS[STORAGE]}", "VGW_REGION": REGION, "ROOT_ACCESS_KEY": ACCOUNT}
     return {
-        "command": ["sh", "-c", script, "sh", *buckets],
+        # The volume's root is not used, because it can have `lost+found`.
+        "command": storage_volume.create_command(f"{_DATA}/buckets", args.volume_gib, args.buckets),
         "env": [*variables(environment), from_secret("ROOT_SECRET_KEY", STORAGE, CREDENTIAL)],
         "volumeMounts": [{"name": "data", "mountPath": _DATA}],
     }

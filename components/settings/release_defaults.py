@@ -38,6 +38,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "serviceConsole": "true",
         "serviceDeployManagesTokens": "false",
         "serviceImageBuild": "true",  # pins the image by its digest
+        "storageExpiry": "true",
         "tenantIsolation": "true",
         "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
         "waitForReady": "true",

@@ -43,7 +43,7 @@ from components.settings.registry import ECR, REGISTRIES, RegistrySettings
 from components.settings.release_defaults import RELEASE_DEFAULTS, select_defaults
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
-from components.settings.storage import StorageSettings
+from components.settings.storage import AWS, StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
 from components.settings.tenants import TenantSettings
 from kn_common.variables import SETTING, Setting, to_variables
@@ -189,6 +189,8 @@ class PlatformSettings(Group):
             result |= getattr(self, name).variables()
         if not self.runs_registry:
             result |= to_variables(RegistrySettings, unused_image_minutes="")
+        if self.storage.provider == AWS:
+            result |= to_variables(StorageSettings, expiry="")
         result |= to_variables(ControlPlaneVariables, source_fallback=self.has_source_fallback)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))

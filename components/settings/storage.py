@@ -82,8 +82,15 @@ class StorageSettings(Group):
 
     Default: a key managed by S3.
     """
-    context_days: int = setting(values.count, 7)
-    """S3 only. Days after which build contexts are deleted."""
+    context_days: int = setting(values.count, 7, variable="STORAGE_CONTEXT_DAYS")
+    """Days after which uploads, build contexts, builds, logs, runs and invocation histories expire."""
+    expiry: bool = setting(values.flag, False, variable="STORAGE_EXPIRY")
+    """Whether the control plane deletes expired objects from S3-compatible storage.
+
+    The buckets that the stack creates in AWS always have lifecycle rules instead.
+
+    Default: `true` for the in-cluster storage; otherwise `false`.
+    """
     version_days: int = setting(values.count, 30)
     """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently."""
     protect: bool = setting(values.flag, False, derived=lambda environment, _: environment in {"stg", "prd"})

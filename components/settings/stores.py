@@ -71,7 +71,11 @@ def derive_store_keys(texts: Mapping[str, str]) -> dict[str, str]:
         "registryPushAddress": manifests.registry_address(namespace),
         "registryInsecure": "true",
     }
-    storage = {"storageEndpoint": manifests.storage_url(namespace), "storageRegion": manifests.REGION}
+    storage = {
+        "storageEndpoint": manifests.storage_url(namespace),
+        "storageRegion": manifests.REGION,
+        "storageExpiry": "true",
+    }
     return {
         **({} if any(map(texts.get, REGISTRY_KEYS)) else registry),
         **({} if any(map(texts.get, STORAGE_KEYS)) else storage),

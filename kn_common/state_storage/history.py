@@ -11,6 +11,7 @@ from kn_common.state_storage import compression as packing
 from kn_common.state_storage.backend import Backend
 from kn_common.state_storage.compression import EXTENSIONS, Compression
 from kn_common.state_storage.errors import CheckpointRefused
+from kn_common.state_storage.listing import CHECKPOINT
 from kn_common.state_storage.parallel_requests import ParallelRequests
 from kn_common.state_storage.stack_names import StackRef
 from kn_common.system import REAL, System
@@ -89,6 +90,16 @@ class History:
         for folder in (stack.history_folder, stack.backups_folder) if backups else (stack.history_folder,):
             for name in self._backend.list(folder):
                 self._backend.delete(f"{folder}/{name}")
+
+    def prune(self, stack: StackRef) -> None:
+        """Apply the limit to what Pulumi's CLI has written. Its backups have times of their own."""
+        if self._limit is not None and (names := self._list_entry_names(stack)):
+            self._prune(stack, newest=names[-1])
+            backups = (
+                name for name in self._backend.list(stack.backups_folder) if CHECKPOINT.fullmatch(name)
+            )
+            for name in sorted(backups, reverse=True)[self._limit :]:
+                self._backend.delete(f"{stack.backups_folder}/{name}")
 
     def _list_entry_names(self, stack: StackRef) -> list[str]:
         return [name for name in self._backend.list(stack.history_folder) if _ENTRY.fullmatch(name)]

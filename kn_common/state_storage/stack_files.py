@@ -296,11 +296,24 @@ class Storage:
         """
         if not self.retire(stack, last_write):
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")
+        self.remove_leftovers(stack, backups=backups)
+
+    def remove_leftovers(self, stack: StackRef, *, backups: bool = True) -> None:
+        """Delete the other files of a retired stack. `.bak` goes last, so that `retired` finds the rest."""
         self.backend.delete(stack.tags_key)
         self.history.remove(stack, backups=backups)
         if backups:
             for extension in EXTENSIONS.values():
                 self.backend.delete(f"{stack.checkpoint_key}{extension}.bak")
+
+    def retired(self, project: str) -> Iterator[tuple[StackRef, bytes]]:
+        """Yield each stack that has a `.bak` file but no checkpoint, with the content of that file."""
+        files = set(self.backend.list(f"{STACKS}/{project}"))
+        for file in sorted({file.removesuffix(".bak") for file in files} - files):
+            if (match := CHECKPOINT.fullmatch(file)) and is_name(match["stack"]):
+                stack, key = StackRef(project, match["stack"]), f"{STACKS}/{project}/{file}.bak"
+                if (data := self.backend.read(key)) and not self._read_latest(stack)[0]:
+                    yield stack, compression.decompress(data, key)
 
     def retire(self, stack: StackRef, last_write: bytes | None = None) -> bool:
         """Delete the stack's checkpoint, but keep a copy as `.bak`. Return whether there was one.

@@ -24,6 +24,7 @@ from automation.functions.environment_status import EnvironmentObservations, env
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.ports import ImageRegistry
+from automation.retention.volume import StorageVolume
 from automation.status.backlogs import Backlogs, DeliveryReport
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
@@ -58,6 +59,7 @@ class EnvironmentStatus:
         health_monitor: HealthMonitor,
         renewals: Renewals,
         task_failures: SharedTaskFailures,
+        volume: StorageVolume,
         broker: EventSink,
         images: ImageRegistry,
         system: System,
@@ -67,6 +69,7 @@ class EnvironmentStatus:
         self._health_monitor = health_monitor
         self._renewals = renewals
         self._task_failures = task_failures
+        self._volume = volume
         self._broker = broker
         self._images = images
         self._system = system
@@ -134,6 +137,7 @@ class EnvironmentStatus:
                 unknown=sorted(map(str, self._health_monitor.unknown)),
                 lagging=self._renewals.lagging,
                 failing_tasks=list(map(vars, self._task_failures.current())),
+                volume_shortage=self._volume.describe_shortage(),
                 dead_letters=dead_letters,
                 poison=poison,
             )

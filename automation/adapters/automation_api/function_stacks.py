@@ -23,6 +23,7 @@ from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed,
 from engine import StackMoved as EngineStackMoved
 from engine.options import Options
 from engine.reporting.events import EventSink
+from kn_common.state_storage.errors import BackendError
 from kn_common.state_storage.locks import StackMutexes, raise_if_locked
 from kn_common.state_storage.stack_files import Storage
 
@@ -92,6 +93,7 @@ class AutomationApiStacks(StoredStacks):
         with self._hold(stack) as ref, contextlib.suppress(StackNotFound):
             self._run(self._engine.destroy, ref, self._repair.prepare(ref, _NO_OBJECTS, expect), "removed")
             self._engine.remove(ref)
+            self._storage.remove_leftovers(ref)
 
     def remove_abandoned_locks(self) -> None:
         with _translate_errors("*"):
@@ -141,6 +143,8 @@ class AutomationApiStacks(StoredStacks):
             if failed and is_unanswered(error):
                 self._repair.mark_pending(ref, program, failed)
             raise
+        with contextlib.suppress(BackendError):  # The next update prunes too.
+            self._storage.history.prune(ref)
         outputs = {name: value for name, value in result.outputs.items() if name != OBJECT_VERSIONS}
         return Snapshot(outputs=outputs, version=result.version)
 

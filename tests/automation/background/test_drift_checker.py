@@ -30,6 +30,7 @@ def checker(world, *heals):
     return DriftChecker(
         settings=DriftSettings(checks_per_minute=1, heal=heals),
         stacks=world.engine,
+        list_stacks=world.parts.function_list.list_recent,
         clock=world.clock,
         system=REAL,
         cursor=MemoryScanCursor(),
