@@ -8,6 +8,8 @@ The state bucket:
   `backups` are next to `stacks`, unless the bucket is versioned. Deleted 24 hours after the function.
 - `code/fn-…/{content hash}.tar.gz`: the build context of each revision that can run again. Deleted with the
   last revision that uses it, or with the stack.
+- `retained-builds/{entries,attestations,sboms}/{build}/{job}.json`: copies of such a revision's documents.
+- `write-marker`: see `automation/periodic/polled_objects.py`.
 - `durable/{journals,due,replicas,open,asking}/…`: durable runs: their journals, when they resume, which
   replica owns them, which are unfinished, and which wait for input. The control plane deletes them
   `retentionDays` after they end.

@@ -31,7 +31,12 @@ def _build_pulumi() -> None:
 
 
 STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
-    Tier.EXTENDED: (_prepare_api_server, build_webhook, flux.build_notification_controller),
+    Tier.EXTENDED: (
+        _prepare_api_server,
+        build_webhook,
+        flux.build_notification_controller,
+        mirrors.build_gateway,
+    ),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
     Tier.NODE: (_prepare_node, _build_pulumi),
     Tier.KNATIVE: (_prepare_node, mirrors.build_programs),

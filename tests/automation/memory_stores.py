@@ -18,6 +18,7 @@ from automation.source.limits import SourceLimits
 from components import naming, stages
 from components.manifests import iam
 from tests.automation.fakes import Fake
+from tests.retention_rules import require_rule
 
 
 class MemoryStore(Fake):
@@ -101,10 +102,12 @@ class MemoryObjects(Fake):
         self._lock, self._update_lock = threading.Lock(), threading.Lock()
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
+        require_rule(key)
         with self._lock:
             self.objects[key] = body
 
     def create(self, key: str, body: bytes) -> bool:
+        require_rule(key)
         with self._lock:
             return self.objects.setdefault(key, body) is body
 

@@ -204,6 +204,7 @@ TABLE = {
     "storageAccessKeyId": ("", "key"),
     "storageContextBucket": ("knative-lambda-stg-context-tmp", "contexts"),
     "storageContextDays": (7, "3"),
+    "storageExpiry": (False, "true"),
     "storageEndpoint": ("", "http://minio.storage.svc:9000"),
     "storageKmsKeyArn": ("", KEY),
     "storagePathStyle": (True, "false"),

@@ -56,6 +56,15 @@ def test_only_a_cluster_without_the_key_is_told_to_set_it():
     assert environment(**UNWATCHED | NEW_STACK).warnings == environment("local").warnings == []
 
 
+def test_upgrade_of_the_cluster_storage_says_what_expires():
+    keys = UNWATCHED | {"stores": "cluster"}
+    (_, warning) = environment(**keys).warnings
+
+    assert "after 7 days" in warning
+    assert "set storageExpiry to false" in warning
+    assert environment(**keys, storageExpiry="true").warnings[1:] == []
+
+
 def test_update_does_not_wait_for_an_image_that_is_pushed_later():
     assert parse(defaults="v0.4").installation.wait_for_ready
     assert not parse(defaults="v0.4", serviceImageBuild="false").installation.wait_for_ready

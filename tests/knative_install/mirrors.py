@@ -40,6 +40,11 @@ _REGISTRY_FILES = {
 }
 
 
+def build_gateway() -> Path:
+    """Return the program of the in-cluster storage."""
+    return programs.build_command(VERSITYGW, "versitygw")
+
+
 def build_programs() -> None:
     """Build the programs of all images, without a cluster. They include those of tests/knative."""
     _build_knative(SERVING)
@@ -50,7 +55,7 @@ def build_programs() -> None:
     for module in (CLUSTER_OPERATOR, TOPOLOGY_OPERATOR):
         programs.build(module, "cmd", rabbitmq.name_operator(module))
     programs.build_command(kaniko.KANIKO, "executor")
-    programs.build_command(VERSITYGW, "versitygw")
+    build_gateway()
 
 
 def write_release_files(installer: Installer, folder: Path, python_image: str) -> None:
@@ -78,7 +83,7 @@ def import_images(installer: Installer) -> None:
     _import_knative(installer, SERVING)
     rabbitmq.provide_server_image(layout, _name(installer, NEW_RABBITMQ_IMAGE))
     kaniko.import_executor(layout, _name(installer, EXECUTOR_IMAGE))
-    storage = {"usr/local/bin/versitygw": programs.build_command(VERSITYGW, "versitygw").read_bytes()}
+    storage = {"usr/local/bin/versitygw": build_gateway().read_bytes()}
     layers = [_read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
     for image in stores.IMAGES.values():  # only the registry's pod uses the entry point
         images.import_layers(layout, _name(installer, image), layers, "/entrypoint")

@@ -49,6 +49,17 @@ def url(running, buckets):
     return running[0]
 
 
+def test_full_storage_fails_the_check_until_it_has_room(url, closed):
+    store = closed(S3Store(s3_settings(url)))
+    full = {"Error": {"Message": "No space left"}, "ResponseMetadata": {"HTTPStatusCode": 507}}
+    with patch.object(S3Client, "put", side_effect=ClientError(full, "PutObject")):
+        store.check()  # A new replica must become ready, because it makes room.
+        for request in (lambda: store.put_context("key", io.BytesIO()), store.check):
+            with expect_error("No space left", DependencyUnavailable):
+                request()
+    store.check()
+
+
 @pytest.fixture(params=["memory", "s3"])
 def store_with(request, url, buckets, closed):
     """Makes a store of some settings, and puts objects into the bucket `code`."""

@@ -143,8 +143,8 @@ SECTIONS = (
         "Object storage",
         "storage",
         "On S3, the stack creates the buckets. They are private, encrypted, versioned and accessible only\n"
-        "over TLS. On S3-compatible storage, create the buckets yourself, and add a lifecycle rule that\n"
-        "expires build contexts.",
+        "over TLS. On S3-compatible storage, create the buckets yourself, and see\n"
+        "[Data retention](../operations/retention.md).",
     ),
     Section(
         "Container registry",

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from components.manifests import stores
 from components.manifests.observability.alert import CRITICAL, Alert, as_list
 from components.manifests.observability.alerts import delivery
 from components.manifests.observability.promql import (
@@ -20,9 +21,11 @@ from components.manifests.observability.promql import (
     missing,
     p95_above,
     rate,
+    selector,
     share,
     total,
 )
+from components.manifests.storage_volume import WARNING_SHARE
 
 _POST: Final = 'method="POST"'
 _MIN_FAILURES: Final = 5
@@ -189,6 +192,19 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         summary="The state backend lacks working conditional writes. Only locks prevent replicas from "
         "overwriting each other's function records.",
         command=scope.log("stacks use locks"),
+    )
+    free_bytes, size, free_inodes, inodes = (
+        selector(f"kubelet_volume_stats_{name}", f'namespace="{stores.namespace_name(scope.namespace)}"')
+        for name in ("available_bytes", "capacity_bytes", "inodes_free", "inodes")
+    )
+    is_short = f"{free_bytes} / {size} < {WARNING_SHARE} or {free_inodes} / {inodes} < {WARNING_SHARE}"
+    yield Alert(
+        name="StoreVolumeFilling",
+        when=f"min by (persistentvolumeclaim) ({is_short})",
+        lasts="5m",
+        summary="The volume of the {{ $labels.persistentvolumeclaim }} has only "
+        "{{ $value | humanizePercentage }} of its bytes or inodes free.",
+        command="kn-lambda env doctor",
     )
     # Without these external metrics, other alerts could never fire.
     cluster = {

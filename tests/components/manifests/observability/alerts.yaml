@@ -197,6 +197,22 @@
     knative_lambda_durable_runs_total{$service,outcome="begun"}: 0x10 (0|1)x20
   at: 11m
   fires: ["Durable functions are using storage that may lose their steps."]
+- alert: StoreVolumeFilling
+  case: the registry runs out of bytes
+  series:
+    kubelet_volume_stats_available_bytes{namespace="knative-lambda-dev-stores",persistentvolumeclaim="registry"}: (20|19)x20
+    kubelet_volume_stats_capacity_bytes{namespace="knative-lambda-dev-stores",persistentvolumeclaim="registry"}: 100x20
+  at: 5m
+  labels: {persistentvolumeclaim: registry}
+  fires: ["The volume of the registry has only 19% of its bytes or inodes free."]
+- alert: StoreVolumeFilling
+  case: the storage runs out of inodes
+  series:
+    kubelet_volume_stats_inodes_free{namespace="knative-lambda-dev-stores",persistentvolumeclaim="storage"}: (20|19)x20
+    kubelet_volume_stats_inodes{namespace="knative-lambda-dev-stores",persistentvolumeclaim="storage"}: 100x20
+  at: 5m
+  labels: {persistentvolumeclaim: storage}
+  fires: ["The volume of the storage has only 19% of its bytes or inodes free."]
 - alert: StateStorageUnsafe
   case: the storage was changed for one that lets several writers be first
   series:

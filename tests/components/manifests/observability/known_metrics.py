@@ -32,6 +32,12 @@ CADVISOR = {
 }
 """The kubelet's /metrics/cadvisor: google/cadvisor, docs/storage/prometheus.md."""
 
+KUBELET = {
+    f"kubelet_volume_stats_{name}": {"namespace", "persistentvolumeclaim"}
+    for name in ("available_bytes", "capacity_bytes", "inodes", "inodes_free")
+}
+"""The kubelet's /metrics: kubernetes/kubernetes, pkg/kubelet/metrics/collectors/volume_stats.go."""
+
 RABBITMQ = {
     "rabbitmq_detailed_queue_messages": {"namespace", "queue"},
     "rabbitmq_detailed_queue_consumers": {"namespace", "queue"},
@@ -59,7 +65,7 @@ DEAD_LETTERS = {
 CONSUMER = {"knative_lambda_consumer_stalled_seconds": {"job", "namespace"}}
 """The consumer's queried metrics, with their target labels."""
 
-FOREIGN = {**CONSUMER, **DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **RABBITMQ, **PROMETHEUS}
+FOREIGN = {**CONSUMER, **DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **KUBELET, **RABBITMQ, **PROMETHEUS}
 """The labels of third-party metrics, by metric name."""
 
 TARGET_LABELS = {"job", "namespace", "pod", "instance", "function", "name"}

@@ -40,7 +40,11 @@ def test_queries_select_exposed_series_of_own_environment(service_series, functi
     assert all(selectors(query) or query.startswith("vector(") for query in QUERIES)
     assert FOREIGN.keys() <= {selector.metric for selector in selected}
     for one in selected:
-        is_inside = one.value("namespace") in {"knative-lambda-dev", "rabbitmq-dev"}
+        is_inside = one.value("namespace") in {
+            "knative-lambda-dev",
+            "knative-lambda-dev-stores",
+            "rabbitmq-dev",
+        }
         assert is_inside or one.value("environment") == "dev", f"{one} is of all environments"
         if one.metric.startswith(("http_", "errors_", "async_", "build", "cloudevents_")):
             assert one.value("job") == "knative-lambda-builder", f"{one} is of all programs"

@@ -1,0 +1,53 @@
+"""Tests the checks of expiry and free space, and what a stack tells the control plane and its operator."""
+
+from components.manifests.service import NAME
+from components.manifests.stores import STORAGE, StoresArgs, volume_claim
+from components.settings import PlatformSettings
+from doctor.retention import check_expiry, check_free_space
+from service.config.settings import read
+from tests.automation.tables import cases
+from tests.doctor.test_checks import cluster, format_findings, make_object, pod
+from tests.kn_lambda.cli_helpers import Like
+
+EXTERNAL = {"storageEndpoint": "http://127.0.0.1:9000", "registryAddress": "registry.test"}
+OPT_IN = (
+    "note: nothing deletes build-context/, builds/, runs/, logs/ in the bucket tmp…set storageExpiry true"
+)
+
+
+@cases(
+    ({"stores": "cluster"}, True, ""),
+    ({"stores": "cluster", "storageExpiry": "false"}, False, OPT_IN),
+    (EXTERNAL, False, OPT_IN),
+    (EXTERNAL | {"storageExpiry": "true"}, True, ""),
+    (EXTERNAL | {"defaults": "v0.4"}, True, ""),
+    ({"awsAccountId": "123456789012", "defaults": "v0.4"}, False, ""),
+)
+def test_expiry_is_opt_in_only_for_existing_external_storage(keys, deletes, expected):
+    variables = PlatformSettings.parse({"environment": "dev", **keys}).variables() | {"S3_TMP_BUCKET": "tmp"}
+    container = {"env": [{"name": name, "value": value} for name, value in variables.items()]}
+    deployment = make_object(f"own/{NAME}", spec={"template": {"spec": {"containers": [container]}}})
+    assert format_findings(check_expiry(cluster(), [deployment])) == Like(expected)
+
+    required = {
+        "ENVIRONMENT": "dev",
+        "PULUMI_BACKEND_URL": "s3://state",
+        "ECR_REGISTRY": "registry.test",
+        "MONITOR_IMAGE": "monitor",
+    }
+    settings = read(variables | required).automation
+    assert (settings.storage.expiry, settings.has_cluster_storage) == (deletes, "stores" in keys)
+
+
+@cases(
+    (STORAGE, 50, 20, "ok: the volume of the storage: 50% of its bytes and 20% of its inodes are free"),
+    (STORAGE, 50, 19, "note: …19% of its inodes are free → raise storesVolumeGib…"),
+    (STORAGE, 19, 50, "note: …19% of its bytes…"),
+    ("other", 0, 0, ""),
+)
+def test_volume_is_noted_before_it_is_full(claim, free_bytes, free_inodes, expected):
+    volume = {"availableBytes": free_bytes, "capacityBytes": 100, "inodesFree": free_inodes, "inodes": 100}
+    summary = {"pods": [{}, {"volume": [{**volume, "pvcRef": {"name": claim, "namespace": "own-stores"}}]}]}
+    live = cluster(pods=[pod("own-stores")], **{"/api/v1/nodes/a/proxy/stats/summary": summary})
+    manifests = [volume_claim(STORAGE, StoresArgs(client_namespace="own"))]
+    assert format_findings(check_free_space(live, manifests)) == Like(expected)
