@@ -25,6 +25,7 @@ from tests.alerts.environment import HEALTHY_CODE, SERVICE_MIB, Environment
 from tests.cluster.server import Server
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
+from tests.components.manifests.observability.known_metrics import KUBELET
 from tests.components.manifests.observability.promql import selectors
 from tests.docs.pages import ROOT
 from tests.node import public_packages
@@ -317,6 +318,7 @@ NOT_YET = {
     "knative_lambda_consumer_stalled_seconds",
     "knative_lambda_failing_events",
     "knative_lambda_gated_plans_total",
+    *KUBELET,
 }
 """Metrics that have series only with settings or faults that are not tested here."""
 

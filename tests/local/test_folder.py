@@ -1,7 +1,6 @@
 """Tests the local platform's data folder: lock, tokens, states and cleanup."""
 
 import fcntl
-import hashlib
 import json
 import os
 import time
@@ -12,19 +11,17 @@ import pytest
 from kn_lambda.settings import resolve_settings
 from local import commands, stack, unused_images
 from local.api_tokens import tokens_file, write_token_list
-from local.emulator.addresses import CONTEXT_BUCKET, Addresses
+from local.emulator.addresses import Addresses
 from local.emulator.images import ImageConfig, ImageStore
 from local.processes import Session, StartFailed
 from local.settings import service_environment, tracing_environment
 
 OLD = time.time() - unused_images.RETENTION_SECONDS - 60
-USED, YOUNG, SUPERSEDED = (hashlib.sha256(bytes(number)).hexdigest() for number in range(3))
 
 
-def write(path, text="", age=None):
+def write(path, text=""):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text)
-    os.utime(path, age and (age, age))
     return path
 
 
@@ -82,20 +79,14 @@ def test_state_kubeconfig_paths_follow_folder(tmp_path, recorded, settled):
     assert os.listdir(state.parent) == ["fn.json"]
 
 
-def test_keeps_referenced_or_recent_images_and_builds(tmp_path):
+def test_keeps_referenced_or_recent_images(tmp_path):
     unused_images.remove(tmp_path)  # the first start finds nothing
-    store, contexts = ImageStore(tmp_path / "images"), tmp_path / "buckets" / CONTEXT_BUCKET
+    store = ImageStore(tmp_path / "images")
     used, young, old = (store.register_builtin(f"fn:{user}", ImageConfig(user=user)) for user in "abc")
     for digest in (used, old):
         os.utime(store.root / "images" / digest.removeprefix("sha256:") / "config.json", (OLD, OLD))
-    retained = {f"build-context/a/code/{USED}": OLD, f"build-context/a/{YOUNG}/x": None, "provenance/a": OLD}
-    for key, age in (retained | {f"build-context/a/code/{SUPERSEDED}": OLD, "builds/logs/a": OLD}).items():
-        write(contexts / key, age=age)
-    write(tmp_path / "state/.pulumi/stacks/fn.json", json.dumps({"image": f"fn@{used}", "code": USED}))
+    write(tmp_path / "state/.pulumi/stacks/fn.json", json.dumps({"image": f"fn@{used}"}))
 
     unused_images.remove(tmp_path)
 
-    assert {
-        str(entry.relative_to(contexts)) for entry in contexts.rglob("*") if entry.is_file()
-    } == retained.keys()
     assert {entry.digest: entry.references for entry in store.list()} == {used: ("fn:a",), young: ("fn:b",)}
