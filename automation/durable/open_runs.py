@@ -6,7 +6,6 @@ durable/asking/{tenant}/{function}/{run}            empty: it is suspended and w
 
 from collections import Counter
 from collections.abc import Mapping
-from itertools import islice
 from typing import Final, NamedTuple
 
 from automation.concurrency.listings import first_keys_per_folder, tenant_prefixes
@@ -24,7 +23,9 @@ ASKING: Final = DURABLE_RUNS + "asking/"
 MAX_OPEN_RUNS: Final = MAX_RUNS
 """Maximum number of open runs of one function."""
 COUNT_CACHE_SECONDS: Final = 5.0
-"""How long a count is cached."""
+"""Minimum time for which a count is cached."""
+_RECOUNT_GROWTH: Final = 1.01
+"""Growth by this replica's starts at which it counts again. A start thus lists 100 keys on average."""
 
 
 class OpenRun(NamedTuple):
@@ -40,22 +41,23 @@ class OpenRuns:
     def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
         self._system = system
         self._objects = objects
-        self._counts: dict[FunctionId, tuple[float, int]] = {}
+        self._counts: dict[FunctionId, tuple[float, int, int]] = {}
+        """When each function's runs were listed, their number, and that number with the starts since."""
 
     def add(self, function: FunctionId, open_run: OpenRun) -> None:
         """Add a run that has started."""
         self._objects.put(_open_key(function, open_run), b"", "application/json")
         if function in self._counts:
-            at, count = self._counts[function]
-            self._counts[function] = at, count + 1
+            at, listed, count = self._counts[function]
+            self._counts[function] = at, listed, count + 1
 
     def remove(self, function: FunctionId, open_run: OpenRun) -> None:
         """Remove a run that has ended."""
         self._objects.delete(_open_key(function, open_run))
 
     def list_for(self, function: FunctionId) -> list[OpenRun]:
-        """Return the open runs of a function, at most MAX_OPEN_RUNS."""
-        keys = islice(self._objects.keys(_open_folder(function)), MAX_OPEN_RUNS)
+        """Return the open runs of a function. Concurrent starts can exceed MAX_OPEN_RUNS slightly."""
+        keys = self._objects.keys(_open_folder(function))
         parts = (key.removeprefix(_open_folder(function)).split("/") for key in keys)
         return [OpenRun(int(revision), run) for revision, run in parts]
 
@@ -90,10 +92,11 @@ class OpenRuns:
 
     def require_capacity(self, function: FunctionId) -> None:
         """Raise Saturated if a function has reached its limit of open runs."""
-        at, count = self._counts.get(function, (0.0, 0))
-        if self._system.monotonic() - at > COUNT_CACHE_SECONDS:
+        at, listed, count = self._counts.get(function, (0.0, 0, 0))
+        has_grown = count >= min(listed * _RECOUNT_GROWTH, MAX_OPEN_RUNS)
+        if has_grown and self._system.monotonic() - at > COUNT_CACHE_SECONDS:
             count = len(self.list_for(function))
-            self._counts[function] = self._system.monotonic(), count
+            self._counts[function] = self._system.monotonic(), count, count
         if count >= MAX_OPEN_RUNS:
             raise Saturated(f"{function} has {MAX_OPEN_RUNS} unfinished runs, which is the limit")
 
