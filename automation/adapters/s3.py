@@ -11,7 +11,7 @@ the build context bucket.
 import io
 import itertools
 import logging
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
@@ -298,6 +298,8 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 
 
 _CONDITIONAL_ATTEMPTS: Final = 5
+"""Rejected writes to an unchanged object after which the storage counts as lacking conditions."""
+_MAX_CONFLICTS: Final = 30
 _DURABLE_PREFIXES: Final = (
     naming.AUDIT_EVENTS,
     naming.DELAYED_EVENTS,
@@ -329,9 +331,9 @@ class S3Objects:
             return self._s3.create(*self._locate(key), body)
 
     def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
-        location = self._locate(key)
+        location, rejections = self._locate(key), Counter[str | None]()
         with translate_object_errors(key):
-            for _ in range(_CONDITIONAL_ATTEMPTS):
+            for _ in range(_MAX_CONFLICTS):
                 current, etag = self._s3.get_with_etag(*location) or (None, None)
                 if (body := change(current)) is None:
                     return False
@@ -342,6 +344,11 @@ class S3Objects:
                     if not is_unsupported(error):
                         raise
                     break
+                rejections[etag] += 1
+                if rejections[etag] == _CONDITIONAL_ATTEMPTS:
+                    break
+            else:
+                raise DependencyUnavailable(f"other writers keep changing {key}; try again")
             # Some storage rejects every condition. There, the last writer wins.
             assert body is not None
             self._s3.put(*location, body)

@@ -205,6 +205,18 @@ def test_update_works_without_conditional_writes(outcome, url, closed):
     assert objects.get("key") == b"mine"
 
 
+def test_update_never_overwrites_a_faster_writer(url, closed):
+    objects = closed(S3Objects(s3_settings(url)))
+
+    def lose(current):
+        objects.put("contended", (current or b"") + b".", "text/plain")
+        return b"mine"
+
+    with pytest.raises(DependencyUnavailable, match="other writers keep changing contended"):
+        objects.update("contended", lose)
+    assert set(objects.get("contended")) == set(b".")
+
+
 def test_durable_runs_use_state_bucket(url, buckets, closed):
     backend = f"s3://states/dev?endpoint={url}&s3ForcePathStyle=true"
     objects = closed(S3Objects(s3_settings(url, backend_url=backend)))
