@@ -71,10 +71,13 @@ def derive_store_keys(texts: Mapping[str, str]) -> dict[str, str]:
         "registryPushAddress": manifests.registry_address(namespace),
         "registryInsecure": "true",
     }
+    size = texts.get("storesVolumeGib", "")
+    volume_mib = 1024 * (int(size) if size.isdecimal() else StoresSettings.stores_volume_gib)
     storage = {
         "storageEndpoint": manifests.storage_url(namespace),
         "storageRegion": manifests.REGION,
         "storageExpiry": "true",
+        "tenantLogsMib": str(volume_mib // 4),
     }
     return {
         **({} if any(map(texts.get, REGISTRY_KEYS)) else registry),

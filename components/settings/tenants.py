@@ -43,6 +43,14 @@ class TenantSettings(Group):
     Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.
     """
 
+    logs_mib: int = setting(values.within(0, 1_000_000_000), 0, variable="TENANT_LOGS_MIB")
+    """Storage for the logs and failed invocations of each tenant with its stages, in MiB. 0 means no limit.
+
+    Above the limit, log lines and failed invocations are only counted.
+
+    Default: a quarter of `storesVolumeGib` with the in-cluster storage; otherwise no limit.
+    """
+
     usage_days: int = setting(values.count, 400, variable="TENANT_USAGE_DAYS")
     """Days for which the hourly usage of tenants is kept. `kn-lambda tenants --since` reports it."""
 

@@ -223,6 +223,7 @@ TABLE = {
     "tenantIsolation": (False, ""),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
     "tenantQuotas": ("", '{"*": {"functions": 5}}'),
+    "tenantLogsMib": (0, "512"),
     "tenantUsageDays": (400, "90"),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),
     "tlsClientCertificates": (False, ""),
