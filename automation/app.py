@@ -62,6 +62,7 @@ from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.queries import FunctionLogs
 from automation.logs.stage_logs import StageLogs
+from automation.logs.stored_logs import FOLDER as LOG_FOLDER
 from automation.logs.stored_logs import BucketLogStore
 from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
@@ -72,6 +73,7 @@ from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
 from automation.runs.receiver import RecordReceiver
 from automation.runs.stopped_loops import StoppedLoops
+from automation.runs.storage_budget import create_budget
 from automation.runs.store import Runs
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.stored_tokens import StoredTokens
@@ -151,7 +153,10 @@ class Automation:
         self.builds = close_first(BuildQueries(deps.archive, deps.build_logs, deps.state, system=system))
         self.code = close_first(CodeArchive(deps.store, deps.storage_quota, deps.state, settings, system))
         self.provenance = close_first(ProvenanceQueries(deps.objects, deps.state, system))
-        log_store = deps.collected_logs or BucketLogStore(deps.objects, system)
+        bucket_logs = BucketLogStore(
+            deps.objects, system, create_budget(deps.objects, LOG_FOLDER, settings, system)
+        )
+        log_store = deps.collected_logs or bucket_logs
         self.correlated_logs = close_first(
             CorrelatedLogs(deps.pod_logs, log_store, deps.function_list, system)
         )
@@ -159,7 +164,7 @@ class Automation:
         self.stage_logs = StageLogs(self.function_logs, deps.function_list, system)
         self.collector = FunctionLogCollector(
             logs=deps.pod_logs,
-            store=None if deps.collected_logs else BucketLogStore(deps.objects, system),
+            store=None if deps.collected_logs else bucket_logs,
             record=deps.runs.add,
             find_state=deps.state,
             cursor=deps.task_cursor(LOGS),
@@ -172,7 +177,7 @@ class Automation:
             buffer=deps.history_buffer,
             history=deps.invocation_history,
             runs=deps.runs,
-            dropped=DroppedRecords(deps.objects, system),
+            dropped=DroppedRecords(deps.objects, deps.runs.budget),
             get_state=deps.state,
             list_pods=deps.pod_logs.pods,
             is_local=settings.environment == "local",

@@ -11,6 +11,7 @@ from itertools import takewhile
 from typing import Final, NamedTuple, Self
 
 from automation.api_types.functions import FunctionSummaryJson
+from automation.api_types.runs import RunJson
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.conditions import Reason
@@ -20,9 +21,9 @@ from automation.invocations.process_exits import ProcessExits
 from automation.periodic.periodic_tasks import Isolated
 from automation.ports import DeploymentEngine
 from automation.rollouts.rollout_watcher import ServiceObserver
+from automation.runs.failure_summary import FailureSummary
 from automation.runs.record import FAILED
-from automation.runs.store import Failures, RunStore
-from components import stages
+from automation.runs.store import RunStore
 from components.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0
@@ -34,8 +35,6 @@ FAILURE_WINDOW: Final = datetime.timedelta(minutes=10)
 
 _FUNCTIONS_PER_SECOND: Final = 20
 """Functions scanned per second of the interval. Each takes about a millisecond of CPU."""
-_MAX_INSPECTED_FUNCTIONS: Final = 50
-"""Number of functions whose latest failures are read, starting with those that fail most."""
 _INSPECTED_RUNS: Final = 3
 
 
@@ -58,6 +57,14 @@ class _FunctionSummary(NamedTuple):
             summary["phase"] == Phase.DELETED,
             is_broken,
         )
+
+
+class _RecentFailures(NamedTuple):
+    """A function's summary without most of its runs, which can be large."""
+
+    read_at: float
+    counts: FailureSummary
+    latest_runs: list[RunJson]
 
 
 class HealthMonitor:
@@ -84,6 +91,7 @@ class HealthMonitor:
         self._process_exits = process_exits
         self._summaries: Mapping[FunctionId, _FunctionSummary] = {}
         self._orphan_candidates: frozenset[FunctionId] | None = None
+        self._failures: dict[FunctionId, _RecentFailures] = {}
         self.failed_calls: Mapping[FunctionId, int] = {}
         """Recent failed invocations by function. Retries of one event count once."""
         self.broken: frozenset[FunctionId] = frozenset()
@@ -93,18 +101,25 @@ class HealthMonitor:
 
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
-        recent = self._runs.failures(within=FAILURE_WINDOW)
-        if not recent.is_complete:
-            tenants = {stages.owner_of(function.third_party_id) for function in self._summaries}
-            for tenant in takewhile(lambda _: not should_stop(), sorted(tenants)):
-                recent |= self._runs.tenant_failures(tenant, FAILURE_WINDOW)
-        ranked = sorted(recent.items(), key=lambda item: -item[1].count)
+        now, counts = self._clock(), {}
+        oldest = (now - FAILURE_WINDOW).timestamp()
+        changes = {
+            function: at for function, at in self._runs.summaries.list_changes().items() if at > oldest
+        }
+        self._failures = {
+            function: known for function, known in self._failures.items() if function in changes
+        }
         named = {function: function for function in self._summaries}  # A run's record lacks the name.
-        ranked = [(named.get(function, function), failures) for function, failures in ranked]
-        counts = {function: failures.count for function, failures in ranked}
-        for function, failures in takewhile(lambda _: not should_stop(), ranked[:_MAX_INSPECTED_FUNCTIONS]):
-            with Isolated("failed to read failed invocations", kl_function=str(function)):
-                counts[function] = self._count_unresolved(function, failures)
+        for function, changed_at in takewhile(lambda _: not should_stop(), changes.items()):
+            if function not in self._failures or self._failures[function].read_at <= changed_at:
+                with Isolated("failed to read failed invocations", kl_function=str(function)):
+                    summary = self._runs.summaries.read(function)
+                    runs = summary.list_runs(now)[:_INSPECTED_RUNS]
+                    latest = [run.as_json() for run in runs if now - run.listed_at <= FAILURE_WINDOW]
+                    self._failures[function] = _RecentFailures(now.timestamp(), summary.omit_runs(), latest)
+        for function, failures in self._failures.items():
+            function = named.get(function, function)
+            counts[function] = self._count_unresolved(function, failures)
         self.failed_calls = {function: count for function, count in counts.items() if count}
         return len(self.failed_calls)
 
@@ -152,15 +167,18 @@ class HealthMonitor:
             or all(step.kind != "Service" for step in self._stacks.preview(function.stack, Program()))
         )
 
-    def _count_unresolved(self, function: FunctionId, failures: Failures) -> int:
+    def _count_unresolved(self, function: FunctionId, failures: _RecentFailures) -> int:
         """Count the failures since a function's last change.
 
         Return 0 if the latest failures need no action.
         """
         summary, now = self._summaries.get(function, _FunctionSummary()), self._clock()
-        latest_runs = () if summary.is_deleted else self._runs.find_all(failures.runs[:_INSPECTED_RUNS])
         serving = range(summary.revision, sys.maxsize)  # includes revisions that are newer than the last scan
-        if not any(run.state == FAILED and may_recur(run.as_json(), serving, now) for run in latest_runs):
+        needs_action = [
+            run["state"] == FAILED and may_recur(run, serving, now) for run in failures.latest_runs
+        ]
+        # Above its tenant's budget, a function has counts without runs.
+        if summary.is_deleted or (needs_action and not any(needs_action)):
             return 0
         age = (
             now - datetime.datetime.fromisoformat(summary.changed_at)
@@ -168,12 +186,6 @@ class HealthMonitor:
             else FAILURE_WINDOW
         )
         age = age if datetime.timedelta() < age < FAILURE_WINDOW else FAILURE_WINDOW
-        recent_failures = (
-            failures if age == FAILURE_WINDOW else self._runs.failures(function, age).get(function)
-        )
+        count = failures.counts.count(now - age)
         # Invocations during a process restart are not logged, so each process exit counts as one.
-        return (
-            recent_failures.count + self._process_exits.count(function.name, now - age)
-            if recent_failures
-            else 0
-        )
+        return count and count + self._process_exits.count(function.name, now - age)

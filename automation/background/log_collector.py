@@ -1,7 +1,7 @@
 """Collects function logs. For images that send no invocation records, it finds the invocations in the log.
 
 Each replica reads the pod logs of its share of the functions every few seconds. An idle pod lives for 30
-seconds, so its last lines are read too. An active pod causes one storage request per minute. Lines that
+seconds, so its last lines are read too. A quiet pod causes one storage request in four minutes. Lines that
 another replica read but did not store are read again, if the pod still exists. Otherwise, the log gets a
 note.
 """
@@ -39,13 +39,23 @@ LOCAL_LOG_SECONDS: Final = 1.0
 On the local platform, logs have no timestamps, so a line gets the time at which it is read.
 """
 
-FLUSH_SECONDS: Final = 60
-"""How long a running pod's lines are buffered. Each stored object costs a request."""
+FLUSH_SECONDS: Final = 240
+"""How long a running pod's lines are buffered. Meanwhile, queries read them from the pod."""
+UNREADABLE_FLUSH_SECONDS: Final = 60
+"""The same for a pod whose log cannot be read."""
 INVOCATION_FLUSH_SECONDS: Final = 300
 """How long a function's invocations are buffered. Meanwhile, queries read them from the pods."""
 FLUSH_CHARACTERS: Final = 256 * 1024
 MAX_BUFFERED_CHARACTERS: Final = 4 * 1024 * 1024
 """Buffer limit per pod while storage is unavailable. At the limit, reading pauses."""
+MAX_OVERDUE_BYTES: Final = 64 * 1024 * 1024
+"""Memory for the lines of all pods that could not be stored. Beyond it, the largest buffers are discarded."""
+MAX_RELEASED_PODS: Final = 200
+"""Number of deleted pods whose data waits for the storage."""
+MAX_BUFFERED_FAILURES: Final = 200
+"""Number of one pod's failures that wait for the storage."""
+_LINE_BYTES: Final = 160
+"""Memory that a line needs in addition to its text."""
 LEASE_DURATION: Final = datetime.timedelta(seconds=40)
 """Time after which other replicas take over from an unresponsive one."""
 MAX_UNREAD_SECONDS: Final = 30
@@ -149,7 +159,12 @@ class FunctionLogCollector:
         self._record_failures(pods)
         self._flush_invocations(pods)
         map_in_context(self._readers, lambda pod: pod.flush(self._store), [pod for pod in pods if pod.is_due])
-        self._released = [pod for pod in self._released if pod.has_buffered_data]
+        self._released = [pod for pod in self._released if pod.has_buffered_data][-MAX_RELEASED_PODS:]
+        room = MAX_OVERDUE_BYTES
+        for pod in sorted(pods, key=lambda pod: pod.size):
+            del pod.failed[:-MAX_BUFFERED_FAILURES]
+            if pod.is_due and (room := room - pod.size) < 0:
+                pod.discard_lines()
 
     def _note_abandoned(self, existing: Mapping[str, Json], own: Mapping[str, Json], shares: Shares) -> None:
         """Add a note for each pod whose last lines were lost with another replica."""
@@ -287,12 +302,18 @@ class _PodBuffer:
         return bool(self._lines or self.failed or self.calls)
 
     @property
+    def size(self) -> int:
+        """Approximate memory of the buffered lines, in bytes."""
+        return self._characters + _LINE_BYTES * len(self._lines)
+
+    @property
     def is_due(self) -> bool:
         """Whether the buffered lines must be stored now."""
+        seconds = UNREADABLE_FLUSH_SECONDS if self._read_to_end_at is None else FLUSH_SECONDS
         return bool(self._lines) and (
             self.is_terminating
             or self._characters > FLUSH_CHARACTERS
-            or self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
+            or self._lines[0].at <= now_ns(self._system) - seconds * SECOND
         )
 
     def read(self, existing_pods: Mapping[str, Json], should_stop: Callable[[], bool]) -> None:
@@ -331,6 +352,10 @@ class _PodBuffer:
         ):
             if store:
                 store.put(self.function, self._lines)
+
+    def discard_lines(self) -> None:
+        """Replace the buffered lines with a note."""
+        self._lines, self._characters = [self._note(self._lines[-1].at, log_gaps.UNAVAILABLE)], 0
 
     def _note(self, at: int, text: str) -> PodLine:
         return PodLine(at, self._name, self._reader.revision, text)

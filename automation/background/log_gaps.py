@@ -6,8 +6,9 @@ from typing import Any, Final
 
 from automation.background.replica_shares import Member, Shares
 from automation.events.model import FunctionId
+from automation.logs.stored_logs import NOTE_PREFIX
 
-NOTE_PREFIX: Final = "[knative-lambda] log lines may be missing: "
+UNAVAILABLE: Final = f"{NOTE_PREFIX}the storage was unavailable or full"
 DISCARDED: Final = f"{NOTE_PREFIX}Kubernetes discarded part of the pod's log before it was read"
 DELETED: Final = f"{NOTE_PREFIX}the pod was deleted before the end of its log was read"
 

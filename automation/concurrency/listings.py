@@ -1,9 +1,8 @@
 """Reads indexes in a bucket so that one tenant's keys cannot push another tenant's out of a list."""
 
-import heapq
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import groupby, islice
+from itertools import groupby, islice, takewhile
 from typing import Final, Protocol
 
 from components import stages
@@ -58,13 +57,16 @@ class TimeIndex:
 
     def read(self, objects: Bucket, scope: str, after: str = "") -> Iterator[str]:
         """Yield the names of all tenants, or of the tenant of a scope, that follow the name `after`."""
-        tenant, shared = stages.owner_of(scope), read_names(objects, self.shared, after)
-        if not tenant:
-            return shared
-        # Earlier releases write only to the shared folder.
-        earlier = (name for name in islice(shared, self.limit) if _owner_of(name) == tenant)
-        merged = heapq.merge(read_names(objects, self.tenant_folder(tenant), after), earlier)
-        return (name for name, _ in groupby(merged))
+        tenant = stages.owner_of(scope)
+        return read_names(objects, self.tenant_folder(tenant) if tenant else self.shared, after)
+
+    def find_missing_keys(self, objects: Bucket) -> Iterator[str]:
+        """Yield the keys that the tenants' folders lack. Releases before 0.3.0 wrote only the shared one."""
+        latest = islice(read_names(objects, self.shared), self.limit)
+        for tenant, group in groupby(sorted(latest, key=_owner_of), _owner_of):
+            folder, names = self.tenant_folder(tenant), list(group)
+            existing = set(takewhile(names[-1].__ge__, read_names(objects, folder)))
+            yield from (folder + name for name in names if name not in existing)
 
 
 def read_names(objects: Bucket, folder: str, after: str = "") -> Iterator[str]:

@@ -28,8 +28,8 @@ MAX_LINES: Final = 2000
 _MAX_CONCURRENT_SEARCHES: Final = 2
 _MAX_WAITING: Final = 8
 _READERS: Final = 8
-_MAX_READS_PER_POD: Final = 4
-"""Maximum number of 256 KiB reads per pod."""
+_MAX_READS_PER_POD: Final = 7
+"""Maximum number of reads per pod, which together return about 10 MiB."""
 
 
 class CorrelatedLine(NamedTuple):

@@ -25,7 +25,7 @@ from automation.logs.sources import (
     revision_of,
     sends_records,
 )
-from automation.logs.stored_logs import STORAGE_LAG_SECONDS, StoredLogSource
+from automation.logs.stored_logs import NOTE_POD, STORAGE_LAG_SECONDS, StoredLogSource
 from components import naming
 from kn_common.system import REAL, System
 
@@ -158,7 +158,7 @@ class FunctionLog:
             self._last_stored[line.pod] = line.at
             if line.revision is None:
                 line = line._replace(revision=self._revision_of(line.pod))
-            if not self._is_selected(line.pod, line.revision):
+            if line.pod != NOTE_POD and not self._is_selected(line.pod, line.revision):
                 continue
             if line.at > cutoff:
                 self._buffer.append(line)

@@ -1,6 +1,10 @@
-"""Stores function log lines in a bucket, whose lifecycle rules delete them.
+"""Stores function log lines in a bucket, where they expire.
 
-    logs/{tenant}/{function}/{time of the last line}/{of the first}/{revision}/{pod}     compressed lines
+    logs/_lines/{tenant}/{function}/{time of the last line}_{of the first}_{revision}_{pod}   compressed lines
+    logs/{tenant}/{function}/{time of the last line}/{of the first}/{revision}/{pod}          before 0.4.0
+
+On a file system, each `/` in a key costs an inode. The two formats have separate folders, because a replica
+of an earlier release fails on a key that it cannot parse.
 
 Times are in nanoseconds, so a listing from a time on has all lines since then. Each object holds lines of
 one pod that are at most SPAN apart, so a reader can merge several pods in order as it goes.
@@ -8,14 +12,18 @@ one pod that are at most SPAN apart, so a reader can merge several pods in order
 
 import bisect
 import gzip
-from collections.abc import Iterator, Sequence
-from itertools import groupby, takewhile
+import heapq
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import groupby, islice, takewhile
 from typing import Final, NamedTuple, Protocol, Self
 
 from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import now_ns
 from automation.ports import ObjectStore
+from automation.runs.storage_budget import StorageBudget, compute_cost
 from kn_common.system import REAL, System
 
 FOLDER: Final = "logs/"
@@ -23,10 +31,14 @@ SPAN: Final = 300 * SECOND
 MINUTE: Final = 60 * SECOND
 HOUR: Final = 60 * MINUTE
 DAY: Final = 24 * HOUR
-STORAGE_LAG_SECONDS: Final = 120
+STORAGE_LAG_SECONDS: Final = 300
 """Age by which a line has been stored, unless the storage is unavailable."""
-_ENOUGH_CHUNKS: Final = 50
-"""Number of objects after which a tail query does not look further back."""
+NOTE_PREFIX: Final = "[knative-lambda] log lines may be missing: "
+NOTE_POD: Final = "knative-lambda"
+"""The pod name of a note that concerns all pods of a function."""
+_FIRST_READS: Final = 8
+_MAX_READS: Final = 32
+"""Number of objects that a reader requests at once, at first and later."""
 _UNKNOWN_REVISION: Final = 0
 
 
@@ -62,50 +74,69 @@ class _Chunk(NamedTuple):
     key: str
 
     @classmethod
-    def from_key(cls, key: str) -> Self:
-        last, first, revision, pod = key.split("/")[-4:]
+    def from_key(cls, folder: str, key: str) -> Self:
+        last, first, revision, pod = key.removeprefix(folder).replace("/", "_").split("_", 3)
         return cls(int(last), int(first), int(revision) or None, pod, key)
 
 
 class BucketLogStore:
     """See StoredLogSource."""
 
-    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
+    def __init__(
+        self, objects: ObjectStore, system: System = REAL, budget: StorageBudget | None = None
+    ) -> None:
+        self._budget = budget or StorageBudget(objects, FOLDER, system=system)
         self._system = system
         self._objects = objects
 
     def put(self, function: FunctionId, lines: Sequence[PodLine]) -> None:
-        """Store the ordered lines of one pod. Raises DependencyUnavailable."""
-        for (_, revision), group in groupby(lines, lambda line: (line.at // SPAN, line.revision)):
+        """Store the ordered lines of one pod, or count them if they exceed the tenant's budget.
+
+        Raises DependencyUnavailable.
+        """
+        for (_, revision), group in groupby(
+            lines, lambda line: ((line.at - lines[0].at) // SPAN, line.revision)
+        ):
             chunk_lines = list(group)
-            name = (
-                f"{chunk_lines[-1].at:020d}/{chunk_lines[0].at:020d}/{revision or _UNKNOWN_REVISION}/"
-                f"{chunk_lines[0].pod}"
-            )
+            first, last = chunk_lines[0], chunk_lines[-1]
+            name = f"{last.at:020d}_{first.at:020d}_{revision or _UNKNOWN_REVISION}_{first.pod}"
             text = "".join(f"{line.at} {line.text}\n" for line in chunk_lines)
             body = gzip.compress(text.encode("utf-8", "replace"), 6, mtime=0)
-            self._objects.put(_folder(function) + name, body, "application/gzip")
+            if self._budget.spend(function, compute_cost(len(body), 1)):
+                self._objects.put(_folder(function) + name, body, "application/gzip")
+            else:
+                self._budget.add_dropped(function, len(chunk_lines), last.at / SECOND)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        """See StoredLogSource."""
-        if tail:
-            yield from self._tail(function, since, tail)
-            return
+        """See StoredLogSource. A note follows the dropped lines of each hour."""
+        stored = self._tail(function, since, tail) if tail else self._read_since(function, since)
+        lines = heapq.merge(stored, self._read_notes(function, since), key=_sort_key)
+        yield from list(lines)[-tail:] if tail else lines
+
+    def _read_notes(self, function: FunctionId, since: int) -> Iterator[PodLine]:
+        for drop in self._budget.list_dropped(function.owner) if self._budget.is_limited else ():
+            if drop.function == function and (at := int(drop.at * SECOND)) > since:
+                reason = "the tenant has reached its storage limit (stack key tenantLogsMib)"
+                yield PodLine(
+                    at, NOTE_POD, None, f"{NOTE_PREFIX}{reason}; lines dropped in this hour: {drop.items}"
+                )
+
+    def _read_since(self, function: FunctionId, since: int) -> Iterator[PodLine]:
         buffered: list[PodLine] = []
-        for chunk in self._chunks(function, since):
+        for chunk, body in self._download(self._chunks(function, since)):
             buffered.sort(key=_sort_key)
             complete = bisect.bisect_right(buffered, chunk.last - SPAN, key=lambda line: line.at)
             yield from buffered[:complete]
             buffered = buffered[complete:]
-            buffered += self._read_new(chunk, since, buffered)
+            buffered += _parse_new(chunk, body, since, buffered)
         yield from sorted(buffered, key=_sort_key)
 
     def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
         """See StoredLogSource. The object before a match has the first lines of its invocations."""
         matched_pods, yielded = set[str](), set[PodLine]()
-        chunks = takewhile(lambda chunk: chunk.last < until + SPAN, self._chunks(function, since))
-        for chunk in reversed(list(chunks)):
-            lines = [line for line in self._read(chunk) if since < line.at < until]
+        chunks = self._chunks(function, since, until + SPAN)
+        for chunk, body in self._download(reversed(list(chunks))):
+            lines = [line for line in _parse(chunk, body) if since < line.at < until]
             has_match = any(text in line.text for line in lines)
             yielded = {line for line in yielded if line.at <= chunk.last}
             unseen = (
@@ -122,35 +153,49 @@ class BucketLogStore:
         return {chunk.pod: chunk.last for chunk in self._chunks(function, since)}
 
     def _tail(self, function: FunctionId, since: int, count: int) -> list[PodLine]:
-        now, lines = now_ns(self._system), list[PodLine]()
-        for lookback in (
-            HOUR,
-            DAY,
-            now,
-        ):  # a listing starts with the oldest lines, and most readers want the newest
-            chunks = list(self._chunks(function, max(since, now - lookback)))
-            if len(chunks) >= _ENOUGH_CHUNKS or now - lookback <= since:
-                break
-        for chunk in reversed(chunks):
+        lines = list[PodLine]()
+        for chunk, body in self._download(self._list_backwards(function, since)):
             if len(lines) >= count and chunk.last < lines[-count].at:
                 break
-            lines = sorted([*self._read_new(chunk, since, lines), *lines], key=_sort_key)
+            lines = sorted([*_parse_new(chunk, body, since, lines), *lines], key=_sort_key)
         return lines[-count:]
 
-    def _chunks(self, function: FunctionId, since: int) -> Iterator[_Chunk]:
-        folder = _folder(function)
-        return map(_Chunk.from_key, self._objects.keys(folder, after=f"{folder}{max(0, since):020d}"))
+    def _list_backwards(self, function: FunctionId, since: int) -> Iterator[_Chunk]:
+        """Yield the newest objects first. A listing starts with the oldest, so it looks back in steps."""
+        now, end = now_ns(self._system), math.inf
+        for start in dict.fromkeys(max(since, now - lookback) for lookback in (HOUR, DAY, now)):
+            yield from reversed(list(self._chunks(function, start, end)))
+            end = start
 
-    def _read_new(self, chunk: _Chunk, since: int, known: Sequence[PodLine]) -> list[PodLine]:
-        """Return an object's lines, skipping known ones. A slow collector may store lines twice."""
-        overlap = {line for line in known if line.pod == chunk.pod and line.at <= chunk.last}
-        return [line for line in self._read(chunk) if line.at > since and line not in overlap]
+    def _chunks(self, function: FunctionId, since: int, until: float = math.inf) -> Iterator[_Chunk]:
+        listings = (
+            map(partial(_Chunk.from_key, folder), self._objects.keys(folder, f"{folder}{max(0, since):020d}"))
+            for folder in (_folder(function), f"{FOLDER}{function}/")
+        )
+        return takewhile(
+            lambda chunk: chunk.last < until, heapq.merge(*listings, key=lambda chunk: chunk.last)
+        )
 
-    def _read(self, chunk: _Chunk) -> Iterator[PodLine]:
-        text = gzip.decompress(self._objects.get(chunk.key) or gzip.compress(b"")).decode()
-        for line in text.split("\n")[:-1]:
-            at, _, message = line.partition(" ")
-            yield PodLine(int(at), chunk.pod, chunk.revision, message)
+    def _download(self, chunks: Iterable[_Chunk]) -> Iterator[tuple[_Chunk, bytes | None]]:
+        """Yield objects in order with their content, which is requested in parallel."""
+        remaining, count = iter(chunks), _FIRST_READS
+        while batch := list(islice(remaining, count)):
+            with self._system.executor(len(batch), "stored-log") as threads:
+                bodies = list(threads.map(self._objects.get, [chunk.key for chunk in batch]))
+            yield from zip(batch, bodies, strict=True)
+            count = _MAX_READS
+
+
+def _parse_new(chunk: _Chunk, body: bytes | None, since: int, known: Sequence[PodLine]) -> list[PodLine]:
+    """Return an object's lines, skipping known ones. A slow collector may store lines twice."""
+    overlap = {line for line in known if line.pod == chunk.pod and line.at <= chunk.last}
+    return [line for line in _parse(chunk, body) if line.at > since and line not in overlap]
+
+
+def _parse(chunk: _Chunk, body: bytes | None) -> Iterator[PodLine]:
+    for line in gzip.decompress(body or b"").decode().split("\n")[:-1]:
+        at, _, message = line.partition(" ")
+        yield PodLine(int(at), chunk.pod, chunk.revision, message)
 
 
 def _sort_key(line: PodLine) -> tuple[int, str]:
@@ -158,4 +203,4 @@ def _sort_key(line: PodLine) -> tuple[int, str]:
 
 
 def _folder(function: FunctionId) -> str:
-    return f"{FOLDER}{function.third_party_id}/{function.parser_id}/"
+    return f"{FOLDER}_lines/{function}/"

@@ -1,6 +1,8 @@
 """Stores how many invocation records were dropped, so that users know that a history has gaps.
 
-runs/dropped/{tenant}/{parser}/{time}/{count}/{unique ID}    empty
+The counts are stored with the tenant's budget. Releases before 0.4.0 wrote these keys instead:
+
+    runs/dropped/{tenant}/{parser}/{time}/{count}/{unique ID}    empty
 """
 
 import datetime
@@ -11,8 +13,8 @@ from automation.concurrency.listings import MAX_SCANNED, tenant_prefixes
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.runs.record import reverse_timestamp
+from automation.runs.storage_budget import StorageBudget
 from automation.runs.store import Query
-from kn_common.system import REAL, System
 
 WINDOW: Final = datetime.timedelta(days=1)
 _PREFIX: Final = "runs/dropped/"
@@ -21,14 +23,13 @@ _PREFIX: Final = "runs/dropped/"
 class DroppedRecords:
     """Counts dropped records across replicas. Its methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
+    def __init__(self, objects: ObjectStore, budget: StorageBudget) -> None:
         self._objects = objects
-        self._system = system
+        self._budget = budget
 
     def add(self, function: FunctionId, count: int, now: datetime.datetime) -> None:
         """Store that records of a function were dropped."""
-        key = f"{_PREFIX}{function}/{reverse_timestamp(now)}/{count}/{self._system.uuid()}"
-        self._objects.put(key, b"", "application/json")
+        self._budget.add_dropped(function, count, now.timestamp())
 
     def count(self, query: Query, now: datetime.datetime) -> int:
         """Return how many records of a query's functions were dropped within WINDOW."""
@@ -38,7 +39,12 @@ class DroppedRecords:
         )
         keys = (key for prefix in prefixes for key in islice(self._objects.keys(prefix), MAX_SCANNED))
         oldest = reverse_timestamp(now - WINDOW)
-        return sum(
+        current = sum(
+            drop.items
+            for drop in self._budget.list_dropped(tenant_id)
+            if drop.at > (now - WINDOW).timestamp() and drop.function.matches(tenant_id, name)
+        )
+        return current + sum(
             int(count)
             for *ids, reverse_time, count, _ in (key.split("/")[-5:] for key in keys)
             if reverse_time < oldest and FunctionId(*ids).matches(tenant_id, name)

@@ -4,7 +4,7 @@ A function's first failures in an interval are stored at once. The others wait f
 when a few are stored and the rest are counted.
 
 Any pod can handle a retry, and any replica can receive its record. So each replica reads the new failures
-from the shared index, and compares them with the successful invocations of the last two intervals.
+from the summaries, and compares them with the successful invocations of the last two intervals.
 """
 
 import datetime
@@ -32,7 +32,7 @@ from automation.runs.failure_samples import (
 from automation.runs.invocation_history import is_durable
 from automation.runs.pods import ListPods, Pod
 from automation.runs.record import FAILED, Entry, milliseconds, run_id
-from automation.runs.store import FAILURE_WINDOW, RunStore
+from automation.runs.store import RunStore
 from kn_common.system import REAL, System
 
 INTERVAL_SECONDS: Final = 10.0
@@ -42,8 +42,6 @@ MAX_BYTES: Final = 32 * 1024 * 1024
 
 _MAX_RUNS: Final = 1000
 """Number of failed runs that are remembered per function."""
-_INDEX_DELAY: Final = datetime.timedelta(seconds=2 * INTERVAL_SECONDS)
-"""How long after a failure another replica may store it."""
 _RETRY_WINDOW: Final = datetime.timedelta(days=7)
 """How long failures are remembered. A dead letter can be replayed days later."""
 _ENTRY_BYTES: Final = 1024
@@ -64,6 +62,8 @@ class _FailedRuns:
     """Time of each run's last failure in milliseconds, by run ID. The oldest is first."""
     unresolved: set[str] = field(default_factory=set)
     """The runs whose last failure is stored, and has not been followed by a success."""
+    read_at: float = 0.0
+    """When the function's summary was last read."""
 
     def add(self, run: str, at_ms: int) -> None:
         """Remember a failure."""
@@ -95,7 +95,6 @@ class FailureRecorder:
         self._lock = system.lock()
         self._threads = system.executor(_THREADS, "failures")
         self._failed_runs = defaultdict[FunctionId, _FailedRuns](_FailedRuns)
-        self._index_read_at: datetime.datetime | None = None
         self._stored = defaultdict[FunctionId, Counter[object]](Counter)
         """The failures that were stored at once in this interval, by function and signature."""
         self._deferred = defaultdict[FunctionId, list[_PodEntry]](list)
@@ -145,7 +144,7 @@ class FailureRecorder:
             self._stored.clear()
         map_in_context(self._threads, lambda item: self._store_sample(*item), deferred.items())
         if self._successes or self._previous_successes:
-            self._read_index()
+            self._read_summaries()
             self._record_retries()
         self._forget_old_runs()
         return len(deferred)
@@ -203,18 +202,26 @@ class FailureRecorder:
                     return f"{entry.message}: {process_exit.why}"
         return entry.message
 
-    def _read_index(self) -> None:
-        """Learn of the failures that other replicas have stored."""
-        now = self._now()
-        since = self._index_read_at - _INDEX_DELAY if self._index_read_at else now - FAILURE_WINDOW
-        index_entries = self._runs.failures_since(since)
-        self._index_read_at = now
+    def _read_summaries(self) -> None:
+        """Learn of the failures that other replicas have stored, for the functions that may have retries."""
+        now, changes = self._now().timestamp(), self._runs.summaries.list_changes()
         with self._lock:
-            for index_entry in reversed(index_entries):
-                known = self._failed_runs[index_entry.function]
-                if index_entry.at_ms > known.failed_at.get(index_entry.run_id, 0):
-                    known.unresolved.add(index_entry.run_id)
-                    known.add(index_entry.run_id, index_entry.at_ms)
+            active = dict.fromkeys(
+                origin.function for origin, _ in (*self._previous_successes, *self._successes)
+            )
+            changed = [
+                name
+                for name in active
+                if name in changes and self._failed_runs[name].read_at <= changes[name]
+            ]
+        for function, summary in self._runs.summaries.read_all(changed).items():
+            with self._lock:
+                known = self._failed_runs[function]
+                known.read_at = now
+                for attempt in summary.attempts:
+                    if attempt.calls and attempt.at_ms > known.failed_at.get(attempt.run_id, 0):
+                        known.unresolved.add(attempt.run_id)
+                        known.add(attempt.run_id, attempt.at_ms)
 
     def _record_retries(self) -> None:
         with self._lock:
@@ -249,7 +256,7 @@ class FailureRecorder:
         oldest = milliseconds(self._now() - _RETRY_WINDOW)
         with self._lock:
             for function, known in list(self._failed_runs.items()):
-                if next(reversed(known.failed_at.values()), 0) < oldest:
+                if max(next(reversed(known.failed_at.values()), 0), known.read_at * 1000) < oldest:
                     del self._failed_runs[function]
 
 

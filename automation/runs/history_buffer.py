@@ -1,6 +1,6 @@
 """Buffers received records until they are added to the stored invocation history.
 
-A function's history is one object, which is expensive to rewrite. So the first few changes are stored at
+Each change of a function's history costs a write to the storage. So the first few changes are stored at
 once, and further ones once a minute. The replica that holds the buffer includes it in its responses.
 """
 

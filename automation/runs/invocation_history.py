@@ -1,8 +1,9 @@
 """Stores the recent invocations of each function, and lists them together with its runs.
 
-    runs/calls/{ID prefix}/{tenant}/{parser}   the invocations whose IDs have the prefix
-    runs/called/{time}/{tenant}/{parser}       empty; an index of recently invoked functions
-    runs/trials/{tenant}/{parser}              the results of the latest replay test
+    runs/calls/{ID prefix}/{tenant}/{parser}           the invocations whose IDs have the prefix
+    runs/calls/{ID prefix}/_recent/{tenant}/{parser}   the newest ones, until there are enough to move
+    runs/called/{time}/{tenant}/{parser}               empty; an index with a key for each active hour
+    runs/trials/{tenant}/{parser}                      the results of the latest replay test
 
 Invocations are added with a delay. So readers also read this replica's buffer, and the logs of pods that
 send no records.
@@ -53,6 +54,9 @@ Json = Mapping[str, Any]
 
 MAX_LISTED_FUNCTIONS: Final = 20
 """A list across functions includes the invocations of this many recently invoked functions."""
+MAX_RECENT: Final = 60
+_MAX_RECENT_BYTES: Final = 128 * 1024
+"""Limits of the small object that spares an invocation from rewriting the whole history."""
 _MAX_PODS: Final = 5
 _MAX_LINES: Final = 2 * MAX_INVOCATIONS
 _MAX_READS: Final = 8
@@ -93,6 +97,8 @@ class RunFilter:
 class InvocationHistory:
     """The invocation history. It is also an UpdateObserver. Its other methods raise PlatformError."""
 
+    INDEX: Final = _RECENTLY_INVOKED
+
     def __init__(
         self,
         objects: ObjectStore,
@@ -115,9 +121,35 @@ class InvocationHistory:
 
     def add(self, function: FunctionId, invocations: Iterable[InvocationRecord]) -> None:
         """Store invocations. Idempotent."""
-        if self._store(self._get_state(function), invocations):
-            for key in _RECENTLY_INVOKED.keys_for(f"{record.reverse_timestamp(self._now())}/{function}"):
-                self._objects.put(key, b"", "application/json")
+        self.append(self._get_state(function), list(invocations))
+
+    def append(self, state: FunctionState, invocations: Sequence[InvocationRecord]) -> None:
+        """Like `add`, for a caller that has read the function's state."""
+        function, overflow = state.function, list[InvocationRecord]()
+
+        def extend(compressed: bytes | None) -> bytes | None:
+            overflow.clear()
+            stored = loads(compressed)
+            if (recent := self._merge(state, [*stored, *invocations])) == stored:
+                return None
+            # The index comes first, because a retry would not notice that it is missing.
+            if recent and not (stored and _hour_of(function, stored[0]) == _hour_of(function, recent[0])):
+                for key in _RECENTLY_INVOKED.keys_for(f"{record.reverse_timestamp(self._now())}/{function}"):
+                    self._objects.put(key, b"", "application/json")
+            if len(recent) <= MAX_RECENT and len(body := dumps(recent)) <= _MAX_RECENT_BYTES:
+                return body
+            overflow.extend([*recent, *stored])
+            return None
+
+        def remove_moved(compressed: bytes | None) -> bytes:
+            # Another replica may have added more. The newest invocation stays, to tell the indexed hour.
+            remaining = [item for item in loads(compressed) if item not in overflow]
+            return dumps(self._merge(state, [overflow[0].without_sample(), *remaining]))
+
+        self._objects.update(_recent_key(function), extend)
+        if overflow:
+            self._store(_key(function), state, overflow)
+            self._objects.update(_recent_key(function), remove_moved)
 
     def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations, newest first."""
@@ -219,7 +251,8 @@ class InvocationHistory:
         if previous.off or (previous.off, previous.mask) == (current.off, current.mask):
             return
         try:
-            self._store(new, ())
+            for key in (_recent_key(new.function), _key(new.function)):
+                self._store(key, new, ())
             if old.replay_test:
                 self.save_report(new.function, {})
         except PlatformError as error:  # it is never shown, and the bucket's lifecycle rule deletes it
@@ -228,16 +261,15 @@ class InvocationHistory:
                 extra={"kl_function": str(new.function), "kl_error": error.message},
             )
 
-    def _store(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> bool:
-        """Merge invocations into the stored history. Return whether it has changed and is not empty."""
-        added, retained = list(invocations), list[InvocationRecord]()
+    def _store(self, key: str, state: FunctionState, invocations: Sequence[InvocationRecord]) -> None:
+        """Merge invocations into one of the history's objects."""
 
         def merge(compressed: bytes | None) -> bytes | None:
             stored = loads(compressed)
-            retained[:] = self._merge(state, [*stored, *added])
+            retained = self._merge(state, [*stored, *invocations])
             return None if retained == stored else dumps(retained)
 
-        return self._objects.update(_key(state.function), merge) and bool(retained)
+        self._objects.update(key, merge)
 
     def _merge(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> list[InvocationRecord]:
         return merge_invocations(
@@ -257,8 +289,10 @@ class InvocationHistory:
             return []
 
     def _read_recorded(self, state: FunctionState) -> list[InvocationRecord]:
-        buffered = list(self._buffered(state))  # first, because it may be stored and released meanwhile
-        return [*loads(self._objects.get(_key(state.function))), *buffered]
+        # Records are read in the order in which they move, so that none is missed.
+        buffered = list(self._buffered(state))
+        recent = loads(self._objects.get(_recent_key(state.function)))
+        return [*loads(self._objects.get(_key(state.function))), *recent, *buffered]
 
     def _read_from_pods(self, state: FunctionState) -> Iterator[InvocationRecord]:
         pods = sorted(
@@ -331,6 +365,15 @@ def report_key(function: FunctionId) -> str:
 
 def _key(function: FunctionId) -> str:
     return f"{_INVOCATIONS_PREFIX}{id_prefix(function)}/{function}"
+
+
+def _recent_key(function: FunctionId) -> str:
+    return f"{_INVOCATIONS_PREFIX}{id_prefix(function)}/_recent/{function}"
+
+
+def _hour_of(function: FunctionId, invocation: InvocationRecord) -> int:
+    """Return an invocation's hour. Each function's hours begin at another second, to spread the writes."""
+    return (invocation.at // 1000 + int(id_prefix(function), 16)) // 3600
 
 
 def _function_from_key(key: str) -> FunctionId:

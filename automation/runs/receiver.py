@@ -131,7 +131,8 @@ class RecordReceiver:
                 if buffered.dropped:
                     self._dropped.add(function, buffered.dropped, self._now())
                     buffered.dropped = 0
-                self._history.add(function, list(buffered.invocations(self._get_state(function))))
+                state = self._get_state(function)
+                self._history.append(state, list(buffered.invocations(state)))
             except PlatformError:
                 should_retry = True
                 raise

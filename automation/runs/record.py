@@ -40,6 +40,8 @@ ENTRIES: Final = "entries/"
 BY_FUNCTION: Final = "functions/"
 LATEST: Final = "latest/"
 INDEXES: Final = {root: TimeIndex(root + LATEST, f"{root}tenants/") for root in ROOTS}
+MAX_ENTRIES: Final = 100
+"""Maximum number of entries read for one run. The latest are read."""
 
 FAILED: Final = "failed"
 """Entry kind: a failed invocation, as reported by its pod."""
@@ -182,6 +184,17 @@ class Entry:
             *(f"{self.root}{folder}{name}" for folder in correlated),
         )
 
+    @property
+    def failure(self) -> "IndexEntry | None":
+        """Its index entry, if it counts as a failure."""
+        keys = self.index_keys if self.kind in (FAILED, FAILURE_RESPONSE) else ()
+        return IndexEntry.of(keys[0].removeprefix(self.root)) if keys else None
+
+    @property
+    def is_of_invocation(self) -> bool:
+        """False if it is known to belong to a Job or to a durable run."""
+        return not (self.is_durable or self.kind == REQUESTED or self.pod.startswith(f"run-{self.run_id}-"))
+
     def dumps(self) -> bytes:
         """Return the entry as JSON."""
         function = [self.function.third_party_id, self.function.parser_id]
@@ -193,7 +206,7 @@ class Entry:
         )
 
     @classmethod
-    def loads(cls, text: bytes) -> Self:
+    def loads(cls, text: bytes | str) -> Self:
         """Parse an entry. Fields from later versions are ignored."""
         document: dict[str, Any] = json.loads(text)
         known_fields = {name: value for name, value in document.items() if name in cls.__dataclass_fields__}

@@ -1,14 +1,15 @@
-"""Lists runs and counts failed invocations. Both are in a bucket with a lifecycle rule."""
+"""Stores and lists runs, and keeps the summary of each function's failures up to date."""
 
+import contextlib
 import datetime
 import heapq
 import logging
-from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice, takewhile
-from typing import Final, NamedTuple
+from itertools import filterfalse, islice, takewhile
+from typing import Final
 
 from automation.concurrency.listings import MAX_SCANNED, Scan, read_names
 from automation.concurrency.requesters import requester
@@ -16,36 +17,38 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
+from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.failure_samples import MAX_EVENT_BYTES
+from automation.runs.failure_summary import MAX_RUNS, Attempt, Failures, FailureSummary
 from automation.runs.record import (
     CANCELLED,
     FAILED,
+    MAX_ENTRIES,
     SUCCEEDED,
     Entry,
     IndexEntry,
     Run,
     milliseconds,
 )
-from components import stages
-from kn_common.expiring_cache import ExpiringCache
+from automation.runs.storage_budget import StorageBudget, compute_cost
+from automation.runs.summary_store import SummaryStore
 from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
-MAX_ENTRIES: Final = 100
-"""Maximum number of entries read for one run. The latest are read."""
-FAILURE_WINDOW: Final = datetime.timedelta(days=1)
 
 _THREADS: Final = 8
 _JSON: Final = "application/json"
-COUNT_CACHE_SECONDS: Final = 5.0
-"""How long failure counts are cached. Every function list shows them."""
-RUN_CACHE_SECONDS: Final = 30.0
-"""How long failed runs are cached while there is no new failure. Each takes three requests."""
-_MIN_CACHE_SECONDS: Final = 0.5
-"""The cache time for counts and runs that are known to be changing."""
+_MAX_REPAIRED: Final = 100_000
+_RESERVE: Final = 0.25
+"""The part of a tenant's budget that one function's flood of failures leaves for other failures."""
+_SAMPLE_INTERVAL: Final = datetime.timedelta(hours=1)
+"""How often a revision may use the reserve for a new run."""
+_ENTRY_INODES: Final = 3
+_INDEX_KEY_INODES: Final = 5
+"""On a file system, each `/` in a key is a folder."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -77,42 +80,32 @@ class Page:
     """Invocation records of these functions that were dropped in the last day. Set on the first page."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Failures:
-    """Failed invocations of a function in the last day."""
-
-    count: int
-    runs: tuple[str, ...]
-    """IDs of the DEFAULT_LIMIT most recently failed runs, newest first."""
-    has_more: bool
-    last_at: datetime.datetime
-
-
-class FailureCounts(dict[FunctionId, Failures]):
-    """Failures by function."""
-
-    is_complete = True
-    """False if the count stopped at MAX_SCANNED keys. Older failures are then missing."""
-
-
 class RunStore:
     """Stores and lists runs. Every method except `close` raises DependencyUnavailable."""
 
     def __init__(
-        self, objects: ObjectStore, clock: Callable[[], datetime.datetime], system: System = REAL
+        self,
+        objects: ObjectStore,
+        clock: Callable[[], datetime.datetime],
+        system: System = REAL,
+        budget: StorageBudget | None = None,
     ) -> None:
         self._objects = objects
         self._clock = clock
         self._threads = system.executor(_THREADS, "runs")
-        self.write_count = 0
-        """Incremented whenever this process stores entries."""
+        self.budget = budget or StorageBudget(objects, record.ROOTS[0], system=system)
+        self.summaries = SummaryStore(objects, clock, system)
 
-    def add(self, entries: Iterable[Entry]) -> None:
-        """Store entries. Idempotent."""
-        objects = [(key, body) for entry in entries for key, body in _entry_objects(entry)]
-        list(self._threads.map(lambda item: self._objects.put(item[0], item[1], _JSON), objects))
-        if objects:
-            self.write_count += 1
+    def add(self, entries: Iterable[Entry], event: bytes | None = None) -> None:
+        """Store entries, and their run's event unless it is too large. Idempotent.
+
+        Failed invocations that exceed their tenant's budget are only counted.
+        """
+        by_function = defaultdict[FunctionId, list[Entry]](list)
+        for entry in entries:
+            by_function[entry.function].append(entry)
+        for function, group in by_function.items():
+            self._add(function, group, event if event and len(event) <= MAX_EVENT_BYTES else b"")
 
     def save_event(self, run_id: str, message: bytes) -> None:
         """Store a run's event so that it can be resent, unless it is too large."""
@@ -125,28 +118,32 @@ class RunStore:
 
     def find(self, id_prefix: str) -> Run | None:
         """Return the run whose ID starts with `id_prefix`, or None unless exactly one matches."""
-        keys = [
-            key
-            for root in record.ROOTS
-            for key in islice(self._objects.keys(root + record.ENTRIES + id_prefix), MAX_SCANNED)
-        ]
-        ids = {key.partition(record.ENTRIES)[2].partition("/")[0] for key in keys}
-        if len(ids) != 1:
-            return None
-        run_id = ids.pop()
-        entries = [key for key in keys if key.endswith(".json")][-MAX_ENTRIES:]
-        bodies = [body for body in map(self._objects.get, entries) if body]
-        has_event = record.event_key(run_id) in keys
-        return record.fold(map(Entry.loads, bodies), self._clock(), has_event=has_event)
+        entries, has_event = self._read_entries(id_prefix)
+        return record.fold(entries, self._clock(), has_event=has_event)
 
-    def page(self, query: Query) -> Page:
-        """Return the runs of a query."""
+    def find_and_repair(self, id_prefix: str) -> Run | None:
+        """Like `find`, and add to the summary what it lacks, such as a dismissal by an earlier release."""
+        run = self.find(id_prefix)
+        if run and run.state != FAILED and any(entry.failure for entry in run.history):
+            self._repair_runs([run])
+        return run
+
+    def page(self, query: Query, *, uses_summary: bool = False) -> Page:
+        """Return the runs of a query.
+
+        `uses_summary` saves three requests for each failed run of one function, but omits its log lines.
+        """
+        function = FunctionId(query.third_party_id, query.parser_id)
+        summarized = self.summaries.read(function).list_runs(self._clock()) if uses_summary else ()
+        known = {(run.id, milliseconds(run.listed_at)): run for run in summarized if run.kind == record.CALL}
         prefix, scan = _list_prefix(query), self._scan(query)
         index_entries = _latest_entries((prefix + name for name in scan), query)
         page_entries = list(islice(index_entries, query.limit))
         pairs = zip(
             page_entries,
-            self._threads.map(self.find, [index_entry.run_id for index_entry in page_entries]),
+            self._threads.map(
+                lambda item: known.get((item.run_id, item.at_ms)) or self.find(item.run_id), page_entries
+            ),
             strict=True,
         )
         # A run with a later entry was on a previous page. On the first page, that entry is not indexed yet.
@@ -155,59 +152,38 @@ class RunStore:
             for index_entry, run in pairs
             if run and (not query.after or milliseconds(run.listed_at) <= index_entry.at_ms)
         )
+        if uses_summary:
+            self._repair_runs([run for run in runs if run.kind == record.CALL and run not in summarized])
         has_more = next(index_entries, None) is not None
         return Page(
             runs=runs, after=page_entries[-1].key.removeprefix(prefix) if has_more else scan.cut_after
         )
 
-    def failures(
-        self, function: FunctionId | None = None, within: datetime.timedelta = FAILURE_WINDOW
-    ) -> FailureCounts:
-        """Return the failures in the last day or a shorter time, for one function or all."""
-        query = Query(**vars(function)) if function else Query()
-        return self._count_failures(_list_prefix(query), self._scan(query), within)
+    def failures(self, functions: Sequence[FunctionId]) -> dict[FunctionId, Failures]:
+        """Return the last day's failures of those functions that have any."""
+        failed = self.summaries.select_failed(functions) if len(functions) > 1 else functions
+        return {
+            function: failures
+            for function, summary in self.summaries.read_all(failed).items()
+            if (failures := summary.describe(self._clock()))
+        }
 
-    def tenant_failures(self, tenant: str, within: datetime.timedelta = FAILURE_WINDOW) -> FailureCounts:
-        """Return the failures of a tenant and its stages. Use it when the count for all is incomplete."""
-        names = (read_names(self._objects, index.tenant_folder(tenant)) for index in record.INDEXES.values())
-        return self._count_failures(record.LATEST, Scan(heapq.merge(*names)), within)
-
-    def _count_failures(self, prefix: str, scan: Scan, within: datetime.timedelta) -> FailureCounts:
-        since = milliseconds(self._clock() - within)
-        keys = (prefix + name for name in scan)
-        runs_by_function = defaultdict[FunctionId, dict[str, bool]](dict)
-        last: dict[FunctionId, int] = {}
-        unrecorded = Counter[FunctionId]()
-        for index_entry in takewhile(
-            lambda index_entry: index_entry.at_ms >= since, map(IndexEntry.of, keys)
-        ):
-            if index_entry.calls < 0:
-                continue
-            last.setdefault(index_entry.function, index_entry.at_ms)
-            # Only an event's first attempt counts. If it has no entry, another entry's `more` counts it.
-            runs = runs_by_function[index_entry.function]
-            runs[index_entry.run_id] = runs.get(index_entry.run_id, False) or not index_entry.is_repetition
-            unrecorded[index_entry.function] += max(0, index_entry.calls - 1)
-        counts = FailureCounts(
-            {
-                function_id: Failures(
-                    count=max(len(runs), sum(runs.values()) + unrecorded[function_id]),
-                    runs=tuple(islice(runs, DEFAULT_LIMIT)),
-                    has_more=len(runs) > DEFAULT_LIMIT,
-                    last_at=datetime.datetime.fromtimestamp(last[function_id] / 1000, datetime.UTC),
-                )
-                for function_id, runs in runs_by_function.items()
-            }
-        )
-        counts.is_complete = not scan.cut_after
-        return counts
-
-    def failures_since(self, since: datetime.datetime) -> list[IndexEntry]:
-        """Return the failed invocations that pods have reported since a time, newest first."""
-        keys = islice(self._objects.keys(record.ROOTS[0] + record.LATEST), MAX_SCANNED)
-        oldest = milliseconds(since)
-        recent = takewhile(lambda index_entry: index_entry.at_ms >= oldest, map(IndexEntry.of, keys))
-        return [index_entry for index_entry in recent if index_entry.calls > 0]
+    def repair_summaries(self, since: datetime.datetime, should_stop: ShouldStop) -> int:
+        """Add the indexed failures since a time that no summary has, and return their number."""
+        by_function, oldest, added = defaultdict[FunctionId, list[Attempt]](list), milliseconds(since), 0
+        for index in record.INDEXES.values():
+            indexed = map(IndexEntry.of, islice(index.read(self._objects, ""), _MAX_REPAIRED))
+            for index_entry in takewhile(lambda index_entry: index_entry.at_ms >= oldest, indexed):
+                if index_entry.calls >= 0:
+                    by_function[index_entry.function].append(Attempt.of(index_entry))
+        for function, attempts in takewhile(lambda _: not should_stop(), by_function.items()):
+            if missing := self.summaries.read(function).select_missing(attempts):
+                latest = dict.fromkeys(attempt.run_id for attempt in reversed(missing))
+                # They are selected again in the write, because other replicas repair too.
+                select = partial(FailureSummary.select_missing, attempts=missing)
+                self._summarize(function, select, list(latest)[:MAX_RUNS], (), ())
+                added += len(missing)
+        return added
 
     def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
         """Return the runs with these IDs that are still stored."""
@@ -234,6 +210,87 @@ class RunStore:
     def close(self) -> None:
         """Release threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _read_entries(self, id_prefix: str) -> tuple[list[Entry], bool]:
+        """Return a run's entries, and whether its event is stored."""
+        keys = [
+            key
+            for root in record.ROOTS
+            for key in islice(self._objects.keys(root + record.ENTRIES + id_prefix), MAX_SCANNED)
+        ]
+        ids = {key.partition(record.ENTRIES)[2].partition("/")[0] for key in keys}
+        if len(ids) != 1:
+            return [], False
+        run_id = ids.pop()
+        entries = [key for key in keys if key.endswith(".json")][-MAX_ENTRIES:]
+        bodies = [body for body in map(self._objects.get, entries) if body]
+        return list(map(Entry.loads, bodies)), record.event_key(run_id) in keys
+
+    def _add(self, function: FunctionId, entries: Sequence[Entry], event: bytes) -> None:
+        stored = self._select_affordable(function, entries, event)
+        with_event = {entry.run_id for entry in stored if event}
+        for run_id in with_event:
+            self.save_event(run_id, event)
+        objects = [item for entry in stored for item in _entry_objects(entry)]
+        list(self._threads.map(lambda item: self._objects.put(item[0], item[1], _JSON), objects))
+        attempts = [Attempt.of(failure) for entry in entries if (failure := entry.failure)]
+        # These runs have earlier entries, which the summary may lack.
+        continued = [
+            entry.run_id
+            for entry in stored
+            if entry.failure and (entry.is_repetition or not entry.is_of_invocation)
+        ]
+        # The caller must not fail or repeat a step whose entry is stored. `repair_summaries` catches up.
+        with Isolated("failed to summarize failed invocations", kl_function=str(function)):
+            if attempts or not all(entry.is_durable for entry in entries):
+                self._summarize(function, lambda _: attempts, continued, stored, with_event)
+            if dropped := len(entries) - len(stored):
+                self.budget.add_dropped(function, dropped, self._clock().timestamp())
+
+    def _select_affordable(
+        self, function: FunctionId, entries: Sequence[Entry], event: bytes
+    ) -> Sequence[Entry]:
+        """Charge the tenant for entries, and return those to store."""
+        optional = list(filter(_is_optional, entries)) if self.budget.is_limited else []
+        if not optional or self.budget.spend(function, _compute_cost(optional, event), _RESERVE):
+            return entries
+        # The reserve completes the stored runs, and gives each failing revision an example.
+        runs = self.summaries.read(function).list_runs(now := self._clock())
+        sampled = {run.entry.revision for run in runs if now - run.listed_at < _SAMPLE_INTERVAL}
+        sampled |= {None} if sampled else set()
+        examples = [entry.run_id for entry in optional if entry.failure and entry.revision not in sampled]
+        ids = {*(run.id for run in runs), *examples[:1]}
+        preferred = [entry for entry in optional if entry.run_id in ids]
+        if preferred and not self.budget.spend(function, _compute_cost(preferred, event)):
+            preferred = []
+        return [*filterfalse(_is_optional, entries), *preferred]
+
+    def _repair_runs(self, runs: Sequence[Run]) -> None:
+        """Add runs of one function to its summary. The read that found them succeeds in any case."""
+        if entries := [entry for run in runs for entry in run.history]:
+            with_event = [run.id for run in runs if run.has_event]
+            with contextlib.suppress(PlatformError):
+                self._summarize(runs[0].function, lambda _: (), (), entries, with_event)
+
+    def _summarize(
+        self,
+        function: FunctionId,
+        select_attempts: Callable[[FailureSummary], Sequence[Attempt]],
+        run_ids: Sequence[str],
+        entries: Iterable[Entry],
+        with_event: Iterable[str],
+    ) -> None:
+        """Add failures, stored runs and further entries to a function's summary."""
+        runs = dict(zip(run_ids, self._threads.map(self._read_entries, run_ids), strict=True))
+        added = [*entries, *(entry for history, _ in runs.values() for entry in history)]
+        events = {*with_event, *(run_id for run_id, (_, has_event) in runs.items() if has_event)}
+
+        def change(summary: FailureSummary) -> bool:
+            summary.add_attempts(attempts := select_attempts(summary), now := self._clock())
+            oldest = now - datetime.timedelta(seconds=self.budget.retention_seconds)
+            return summary.add_entries(added, events, oldest) or bool(attempts)
+
+        self.summaries.update(function, change)
 
     def _scan(self, query: Query) -> Scan:
         """Return the names in a query's index, merged in order across all kinds of runs."""
@@ -262,18 +319,24 @@ def _entry_objects(entry: Entry) -> Iterator[tuple[str, bytes]]:
     yield from ((key, b"") for key in entry.index_keys)
 
 
+def _is_optional(entry: Entry) -> bool:
+    """Whether an entry only reports an invocation. Others record a user's action or a run's state."""
+    return entry.kind == FAILED or (
+        entry.kind in (record.FAILURE_RESPONSE, SUCCEEDED) and entry.is_of_invocation
+    )
+
+
+def _compute_cost(entries: Sequence[Entry], event: bytes) -> int:
+    inodes = sum(_ENTRY_INODES + _INDEX_KEY_INODES * len(entry.index_keys) for entry in entries)
+    return compute_cost(len(event) + sum(len(entry.dumps()) for entry in entries), inodes)
+
+
 def _list_prefix(query: Query) -> str:
     if query.correlation_id:
         return model.correlated_folder(query.correlation_id)
     if query.is_single_function:
         return f"{record.BY_FUNCTION}{query.third_party_id}/{query.parser_id}/"
     return record.LATEST
-
-
-class _CachedCounts(NamedTuple):
-    counts: FailureCounts
-    at: float
-    write_count: int
 
 
 class Runs:
@@ -283,21 +346,18 @@ class Runs:
     """
 
     def __init__(self, store: RunStore, system: System = REAL) -> None:
-        self._system = system
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read", system=system)
-        self._counts = ExpiringCache[str, _CachedCounts](COUNT_CACHE_SECONDS, system)
-        """Cached failures by tenant. Those of all tenants have an empty key."""
-        self._failed_runs_cache: dict[Failures, tuple[float, tuple[Run, ...]]] = {}
-        """Cached runs for lists, with their expiry times."""
 
-    async def list(self, query: Query) -> Page:
-        """Return one page of runs, newest first."""
-        return await self._readers.run(lambda: self._store.page(query), requester())
+    async def list(self, query: Query, *, uses_summary: bool = False) -> Page:
+        """Return one page of runs, newest first. See `RunStore.page`."""
+        return await self._readers.run(
+            lambda: self._store.page(query, uses_summary=uses_summary), requester()
+        )
 
     async def find(self, run_id: str) -> Run | None:
         """Return a run, or None if it does not exist."""
-        return await self._readers.run(lambda: self._store.find(run_id), requester())
+        return await self._readers.run(lambda: self._store.find_and_repair(run_id), requester())
 
     async def event(self, run_id: str) -> bytes | None:
         """Return a run's original event, or None if it was not stored."""
@@ -305,69 +365,19 @@ class Runs:
 
     async def add(self, entry: Entry, event: bytes | None = None) -> None:
         """Add an entry, and store the run's event if there is one. Errors are logged, not raised."""
-
-        def write() -> None:
-            if event is not None:
-                self._store.save_event(entry.run_id, event)
-            self._store.add([entry])
-
         try:
-            await self._readers.run(write, requester())
-            self._failed_runs_cache = {
-                key: cached for key, cached in self._failed_runs_cache.items() if entry.run_id not in key.runs
-            }
+            await self._readers.run(lambda: self._store.add([entry], event), requester())
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("failed to record an invocation as a run", extra=extra)
 
     async def dismiss(self, ids: Iterable[str], by: str) -> int:
         """See `RunStore.dismiss`."""
-        count = await self._readers.run(lambda: self._store.dismiss(ids, by), requester())
-        self._failed_runs_cache = {}
-        return count
+        return await self._readers.run(lambda: self._store.dismiss(ids, by), requester())
 
-    async def failures(self, function: FunctionId) -> Failures | None:
-        """Return the last day's failures of a function."""
-        return await self._readers.run(lambda: self._store.failures(function).get(function), requester())
-
-    async def failures_of(self, functions: Iterable[FunctionId]) -> Mapping[FunctionId, Failures]:
-        """Return the last day's failures of at least these functions. They are cached for a few seconds."""
-        shared = await self._count("", self._store.failures)
-        if shared.is_complete:
-            return shared
-        failures = dict(shared)
-        for tenant in dict.fromkeys(stages.owner_of(function.third_party_id) for function in functions):
-            failures |= await self._count(tenant, partial(self._store.tenant_failures, tenant))
-        return failures
-
-    async def _count(self, tenant: str, read: Callable[[], FailureCounts]) -> FailureCounts:
-        now, write_count = self._system.monotonic(), self._store.write_count
-        cached = self._counts.get(tenant)
-        # An incomplete count is the most expensive one, and repeating it sooner would not make it exact.
-        is_outdated = cached and cached.counts.is_complete and cached.write_count != write_count
-        if cached is None or (is_outdated and now - cached.at > _MIN_CACHE_SECONDS):
-            cached = _CachedCounts(await self._readers.run(read, requester()), now, write_count)
-            self._counts.put(tenant, cached)
-        return cached.counts
-
-    async def failed(self, failures: Failures | None, *, fresh: bool = False) -> tuple[Run, ...]:
-        """Return the latest runs of these failures. They may be cached unless `fresh` is set."""
-        if failures is None:
-            return ()
-        now = self._system.monotonic()
-        self._failed_runs_cache = {
-            key: cached for key, cached in self._failed_runs_cache.items() if cached[0] > now
-        }
-        if fresh or failures not in self._failed_runs_cache:
-            runs = await self._readers.run(lambda: self._store.find_all(failures.runs), requester())
-            is_in_progress = any(
-                run.next_try_at or run.state not in (FAILED, SUCCEEDED, CANCELLED) for run in runs
-            )
-            self._failed_runs_cache[failures] = (
-                now + (_MIN_CACHE_SECONDS if is_in_progress else RUN_CACHE_SECONDS),
-                runs,
-            )
-        return self._failed_runs_cache[failures][1]
+    async def failures(self, functions: Sequence[FunctionId]) -> Mapping[FunctionId, Failures]:
+        """See `RunStore.failures`."""
+        return await self._readers.run(lambda: self._store.failures(functions), requester())
 
     def close(self) -> None:
         """Stop accepting requests."""

@@ -37,9 +37,10 @@ from automation.invocations.process_exits import ProcessExits
 from automation.ports import DeploymentEngine
 from automation.rollouts.public_addresses import PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver
+from automation.runs.failure_summary import Failures
 from automation.runs.outcomes import OutcomeQuery, RecentOutcomes
 from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
-from automation.runs.store import MAX_LIMIT, Failures, Runs
+from automation.runs.store import MAX_LIMIT, Runs
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs
 from components import naming
@@ -145,14 +146,13 @@ class LiveStatus:
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId.from_json(description)
-        (failures, failed, error), awaiting_callback, backlog = await asyncio.gather(
+        (failures, error), awaiting_callback, backlog = await asyncio.gather(
             self._read_failures(function),
             _or_default(self._durable.awaiting_callback(function), {}),
             self._backlogs.observe(function) if description["revision"] else asyncio.sleep(0),
         )
         return await self._compute_status(
             description,
-            failed,
             failures,
             awaiting_callback.get(function, ()),
             check_triggers=True,
@@ -161,25 +161,23 @@ class LiveStatus:
             backlog=backlog,
         )
 
-    async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, Sequence[Run], str]:
+    async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, str]:
         """Return a function's failures and their latest runs, or why they cannot be read."""
         try:
-            failures = await self._runs.failures(function)
-            return failures, await self._runs.failed(failures, fresh=True), ""
+            return (await self._runs.failures([function])).get(function), ""
         except PlatformError as error:
-            return None, (), error.message
+            return None, error.message
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
         failures, awaiting_callback = await asyncio.gather(
-            _or_default(self._runs.failures_of(summaries), {}),
+            _or_default(self._runs.failures(list(summaries)), {}),
             _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
         )
         rows: dict[FunctionId, FunctionSummaryJson] = {
-            name: {**summary, **_failure_counts(failures.get(name), ())}
-            for name, summary in summaries.items()
+            name: {**summary, **_failure_counts(failures.get(name))} for name, summary in summaries.items()
         }
         ready = [name for name, summary in summaries.items() if summary["phase"] == Phase.READY]
         with contextlib.suppress(PlatformError, TimeoutError):
@@ -194,17 +192,10 @@ class LiveStatus:
                 if description := await _or_default(
                     self._readers.run(partial(self._describe_without_address, name), requester()), None
                 ):
-                    function_failures = failures.get(name)
-                    failed = await _or_default(self._runs.failed(function_failures), ())
                     status = await self._compute_status(
-                        description,
-                        failed,
-                        function_failures,
-                        awaiting_callback.get(name, ()),
-                        name in suspect,
+                        description, failures.get(name), awaiting_callback.get(name, ()), name in suspect
                     )
-                    counts = _failure_counts(function_failures, failed)
-                    rows[name] = {**rows[name], "status": status.as_json(), **counts}
+                    rows[name]["status"] = status.as_json()
 
         to_inspect = [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
@@ -276,7 +267,6 @@ class LiveStatus:
     async def _compute_status(
         self,
         description: FunctionJson,
-        failed: Sequence[Run],
         failures: Failures | None,
         awaiting_callback: Sequence[str],
         check_triggers: bool,
@@ -287,6 +277,7 @@ class LiveStatus:
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId.from_json(description)
+        failed = failures.runs if failures else ()
         observed = Observed(
             now=self._system.now(),
             failed=[run.as_json() for run in failed],
@@ -360,12 +351,16 @@ class LiveStatus:
             description["trial"]["waits"] = reason
 
 
-def _failure_counts(failures: Failures | None, failed: Sequence[Run]) -> FailureCountsJson:
+def _failure_counts(failures: Failures | None) -> FailureCountsJson:
     """Return the last day's failed invocations, except those that succeeded, were dismissed or rejected."""
     if failures is None:
         return {"failed_calls": 0, "last_failure": None}
+    failed = failures.runs
     resolved = sum(run.state in (SUCCEEDED, CANCELLED) or was_rejected(run.as_json()) for run in failed)
-    return {"failed_calls": failures.count - resolved, "last_failure": failures.runs[0]}
+    return {
+        "failed_calls": max(0, failures.count - resolved),
+        "last_failure": failed[0].id if failed else None,
+    }
 
 
 async def _or_default(awaitable: Awaitable[_T], default: _T) -> _T:

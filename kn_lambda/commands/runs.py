@@ -63,6 +63,7 @@ def list_runs(args: Namespace, output: Output) -> None:
     (_print_invocations if filters else _print_runs)(matching, output)
     if dropped := first_page.get("dropped_records"):
         output.info(f"  this list is incomplete; invocation records dropped in the last 24 hours: {dropped}")
+        output.info("  records are dropped under overload, and above the storage limit `tenantLogsMib`")
     if folder_function:
         output.info(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
     if matching:

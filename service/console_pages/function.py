@@ -26,6 +26,7 @@ from automation.invocations.event_routes import EventRoute
 from automation.invocations.statistics import HOURS, History
 from automation.runs.record import DURABLE, JOB, Run
 from automation.runs.start_texts import describe_cold_starts
+from automation.runs.starts import summarize_starts
 from automation.secrets.function_secrets import secret_name_of
 from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console.schedules import list_schedules
@@ -37,7 +38,7 @@ from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import MAX_RECENT_RUNS, load_runs
 from service.console_pages.source_excerpts import lines_at
 from service.rest.builds import get_requested_build
-from service.rest.functions import get_replay_test, load_cold_starts, require_function
+from service.rest.functions import get_replay_test, require_function
 from service.rest.parameters import function_from_path
 from service.routes.routing import Endpoint
 
@@ -59,7 +60,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             load_heading(console, request), _load_invocations(console, function_id)
         )
         description = heading["found"]
-        status, chart_panel, chain, log, (runs, runs_error), cold_starts = await asyncio.gather(
+        status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
             access.status(description),
             day_chart(console, function_id, description)
             if is_day
@@ -67,8 +68,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             load_event_chain(console, function_id),
             logs.search(function_id, wanted, access, MAX_SHOWN_LINES),
             load_runs(console.run_api, request, function_id),
-            load_cold_starts(console, console.run_api.invocation_history, function_id),
         )
+        cold_starts = summarize_starts((run.entry.revision, run.entry.start) for run in invocations)
         all_runs = [*runs, *(invocation.as_json() for invocation in invocations)]
         configuration = {**description["configuration"], "schedules": []}  # They have their own section.
         location = status.conditions[0].place if status.conditions else None

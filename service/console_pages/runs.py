@@ -336,7 +336,7 @@ async def load_runs(
     """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
-        page = await api.runs.list(query)
+        page = await api.runs.list(query, uses_summary=True)
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
     return await api.data_access(request).describe_runs(page.runs, MAX_RECENT_RUNS), ""

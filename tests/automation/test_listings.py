@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from automation.background.index_repair import IndexRepair
 from automation.builds import archive, entries
 from automation.builds.queries import BuildQueries
 from automation.builds.queries import Query as BuildQuery
@@ -71,7 +72,7 @@ async def test_other_tenants_failures_do_not_hide_runs(objects, store):
     store.add([failure(QUIET, 1), failure(STAGED, 2)])
     flood_runs(objects)
     runs = Runs(store)
-    page, failures = await runs.list(Query(third_party_id="acme")), await runs.failures_of([QUIET])
+    page, failures = await runs.list(Query(third_party_id="acme")), await runs.failures([QUIET, STAGED])
     runs.close()
     assert ([run.function for run in page.runs], page.after) == ([STAGED, QUIET], "")
     assert (failures[QUIET].count, failures[STAGED].count) == (1, 1)
@@ -82,6 +83,7 @@ def test_runs_of_an_earlier_release_are_listed_once(objects, store):
     for key in list(objects.keys("runs/tenants/")):
         del objects.objects[key]
     store.add([failure(QUIET, 2)])
+    assert IndexRepair(objects, store, lambda: at(9000)).run_once() == 2
     assert [run.entry.event.id for run in store.page(Query(third_party_id="acme")).runs] == ["e3", "e2", "e1"]
 
 
@@ -119,9 +121,9 @@ def test_other_tenants_waiting_runs_do_not_hide_callbacks(objects, scope):
     assert open_runs.awaiting_callback(scope, 2) == {QUIET: ["run"], **busy}
 
 
-def test_dropped_records_of_a_longer_tenant_name_are_not_read(objects):
-    dropped = DroppedRecords(objects)
-    for function in (QUIET, STAGED, *[BUSY] * MAX_SCANNED):
+def test_dropped_records_of_a_longer_tenant_name_are_not_read(objects, store):
+    dropped = DroppedRecords(objects, store.budget)
+    for function in (QUIET, STAGED, BUSY):
         dropped.add(function, 2, at(0))
     assert dropped.count(Query(third_party_id="acme"), at(1)) == 4
 

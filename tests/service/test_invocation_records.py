@@ -254,7 +254,7 @@ async def test_similar_failures_are_sampled_and_all_are_counted(site, replica):
 
     assert stored_at_once == {"e0", "e1", "e2", "new"}
     assert len(await replica.runs()) <= 2 * MAX_SIMILAR_FAILURES + 1
-    assert site.parts.runs.failures()[site.function].count == 51
+    assert site.parts.runs.failures([site.function])[site.function].count == 51
 
 
 @pytest.mark.parametrize("is_same_replica", [True, False])

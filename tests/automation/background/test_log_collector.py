@@ -94,7 +94,7 @@ def test_buffered_lines_are_flushed_by_age(world):
         world.write("a", 1 + age, f"after {age}")
         world.collector.run_once()
         assert world.stored("logs/") == stored
-    assert world.lines() == ["first", "after 59", "after 60"]
+    assert world.lines() == ["first", "after 239", "after 240"]
 
 
 def test_burst_is_stored_in_one_round(world, monkeypatch):
@@ -129,7 +129,7 @@ def test_skips_failures_of_durable_functions(world):
     world.fields["spec"] = {"containers": [container]}
     world.write("a", 5, failed(5).text)
     world.collector.run_once()
-    assert (world.runs.failures(), world.stored("runs/entries/")) == ({}, 1)
+    assert (world.runs.failures([FUNCTION]), world.stored("runs/entries/")) == ({}, 1)
 
 
 OTHER = FunctionId("other", "function")
@@ -160,7 +160,7 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
         world.write("a", second, failed(second, str(second)).text)
         collector.run_once()
 
-    assert (len(world.lines()), world.runs.failures()[FUNCTION].count) == (2, 2)
+    assert (len(world.lines()), world.runs.failures([FUNCTION])[FUNCTION].count) == (2, 2)
     assert len(errors) == (2 if broken in ("read", "find") else 1), (
         "only content that cannot be stored is dropped"
     )
@@ -198,7 +198,11 @@ def test_with_loki_only_logs_of_old_images_are_read(metadata, count, world):
     world.metadata |= metadata
     world.write("a", 1, failed(1).text)
     collector = FunctionLogCollector(world, None, world.runs.add, state, world.cursor, world.clock, Mock())
-    assert (collector.run_once(), world.reads["a"], len(world.runs.failures())) == (count, count, count)
+    assert (collector.run_once(), world.reads["a"], len(world.runs.failures([FUNCTION]))) == (
+        count,
+        count,
+        count,
+    )
     assert world.lines() == []
 
 
@@ -235,3 +239,14 @@ def test_deleted_pod_gets_a_note_unless_it_was_read(lost, notes, world):
     world.written.clear()
     world.collector.run_once()
     assert world.lines() == ["one", *notes]
+
+
+def test_buffers_are_bounded_while_the_storage_is_full(world, monkeypatch):
+    monkeypatch.setattr(log_collector, "MAX_OVERDUE_BYTES", 1000)
+    world.write("a", 1, "quiet")
+    world.write("b", 2, "x" * 1000)
+    with monkeypatch.context() as outage:
+        outage.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("no space left")))
+        world.collector.run_once()
+    world.collector.close()
+    assert world.lines() == ["quiet", log_gaps.UNAVAILABLE]

@@ -71,11 +71,9 @@ def test_success_before_the_failure_is_not_the_last_attempt():
 
 
 def test_failure_count_covers_last_day(store):
-    store.add(
-        [entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=FAILURE_RESPONSE)]
-    )
-    failures = store.failures()[FUNCTION]
-    assert (failures.count, failures.last_at) == (10 + 1, at(3))
+    store.add([entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3")])
+    failures = store.failures([FUNCTION])[FUNCTION]
+    assert (failures.count, failures.runs[0].ended_at) == (10 + 1, at(3))
 
 
 @cases(

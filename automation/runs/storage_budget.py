@@ -1,0 +1,96 @@
+"""Limits what each tenant stores of logs or of failures, and counts what is dropped.
+
+    {root}_budgets/{tenant without stage}    the remaining budget, and the dropped items by hour and function
+
+The budget is a token bucket that holds one day's share of the limit, and refills in a day. What a tenant
+writes within the retention period therefore fits the limit, and nothing has to be listed or deleted.
+"""
+
+from typing import Final, NamedTuple
+
+from automation.concurrency.documents import Document, Documents
+from automation.events.model import FunctionId
+from automation.ports import ObjectStore
+from automation.settings import AutomationSettings
+from components import stages
+from components.settings.tenant_quotas import MIB
+from kn_common.system import REAL, System
+
+BYTES_PER_INODE: Final = 16 * 1024
+"""ext4 has one inode for this many bytes. With it as the minimum cost, one limit bounds both."""
+_BLOCK_BYTES: Final = 4096
+_HOUR: Final = 3600
+_DAY: Final = 24 * _HOUR
+_MAX_DROPS: Final = 2000
+
+
+class Drop(NamedTuple):
+    """The items of one function that were dropped within an hour."""
+
+    at: float
+    """Time of the last one, in seconds since the Unix epoch."""
+    function: FunctionId
+    items: int
+
+
+def compute_cost(size: int, inodes: int) -> int:
+    """Return the part of a volume, in bytes, that files and folders with this total size use."""
+    return max(size + inodes * _BLOCK_BYTES, inodes * BYTES_PER_INODE)
+
+
+class StorageBudget:
+    """The budgets of all tenants. A `limit` of 0 bytes means none. Methods raise DependencyUnavailable."""
+
+    def __init__(
+        self, objects: ObjectStore, root: str, limit: int = 0, days: int = 7, system: System = REAL
+    ) -> None:
+        self.is_limited = limit > 0
+        self.retention_seconds = days * _DAY
+        self._capacity = limit / (days + 1)
+        self._objects = objects
+        self._documents = Documents(objects, system)
+        self._folder = f"{root}_budgets/"
+        self._system = system
+
+    def spend(self, function: FunctionId, cost: int, reserve: float = 0.0) -> bool:
+        """Charge a function's tenant, or return False if less than the fraction `reserve` would remain."""
+
+        def charge(budget: Document) -> bool:
+            now = max(self._system.time(), charged_at := budget.get("at", 0))
+            used = max(0, budget.get("used", 0) - (now - charged_at) * self._capacity / _DAY) + cost
+            if used > self._capacity * (1 - reserve):
+                return False
+            budget.update(used=used, at=now)
+            return True
+
+        return not self.is_limited or self._documents.update(self._folder + function.owner, charge)
+
+    def add_dropped(self, function: FunctionId, items: int, at: float) -> None:
+        """Count items that were not stored."""
+
+        def add(budget: Document) -> None:
+            drops, name = budget.get("dropped", {}), f"{int(at // _HOUR)}/{function}"
+            last_at, total = drops.get(name, (at, 0))
+            drops[name] = max(at, last_at), total + items
+            retained = sorted(item for item in drops.items() if item[1][0] > at - self.retention_seconds)
+            budget["dropped"] = dict(retained[-_MAX_DROPS:])
+
+        self._documents.update(self._folder + function.owner, add)
+
+    def list_dropped(self, scope: str) -> list[Drop]:
+        """Return what was dropped of a scope's tenant, or of all tenants, oldest first."""
+        tenant = stages.owner_of(scope)
+        return sorted(
+            Drop(at, FunctionId(*name.split("/")[1:]), items)
+            for key in ([self._folder + tenant] if tenant else self._objects.keys(self._folder))
+            for name, (at, items) in self._documents.read(key).get("dropped", {}).items()
+        )
+
+
+def create_budget(
+    objects: ObjectStore, root: str, settings: AutomationSettings, system: System
+) -> StorageBudget:
+    """Return the budget for logs or for failures. Each has its own half of the limit."""
+    return StorageBudget(
+        objects, root, settings.tenants.logs_mib * MIB // 2, settings.storage.context_days, system
+    )
