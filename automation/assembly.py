@@ -8,6 +8,7 @@ module sets its interval. The tasks:
 - start queued Job runs and record their results
 - advance or roll back canaries
 - store the invocation records that pods have sent
+- complete the indexes and the summaries of failures
 - store the usage of tenants
 - detect drift
 - rescan deployed images
@@ -36,6 +37,7 @@ from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
 from automation.background.image_cleanup import ImageCleanup
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
+from automation.background.index_repair import REPAIR_SECONDS, IndexRepair
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.network_policy_check import POLICIES, POLICY_SECONDS, NetworkPolicyCheck
 from automation.background.reconciler import RECONCILER_SECONDS, Reconciler
@@ -363,6 +365,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             else failure_recorder.INTERVAL_SECONDS,
         ),
         PeriodicTask("invocation history", automation.records.store_histories, HISTORY_SECONDS),
+        PeriodicTask("index repair", IndexRepair(deps.objects, deps.runs, clock).run_once, REPAIR_SECONDS),
         PeriodicTask(RUNS, jobs.run_once, RUN_SECONDS),
         PeriodicTask(
             REPLAY_TESTS,

@@ -64,6 +64,8 @@ from automation.rollouts.public_addresses import AddressReader, PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
+from automation.runs.record import ROOTS
+from automation.runs.storage_budget import create_budget
 from automation.runs.store import RunStore
 from automation.secrets.function_secrets import SecretStorage
 from automation.secrets.secret_changes import SecretChangeStore
@@ -173,7 +175,7 @@ class Dependencies:
             clock=clock,
             system=system,
         )
-        self.runs = RunStore(objects, clock, system)
+        self.runs = RunStore(objects, clock, system, create_budget(objects, ROOTS[0], settings, system))
         self.history_buffer = HistoryBuffer(system)
         self.invocation_history = InvocationHistory(
             objects,

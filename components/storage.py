@@ -37,10 +37,12 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
   since when each is unused.
 - `runs/entries/{run}/…`: failed invocations. `runs/{functions,latest,tenants,correlated}/…` are their
   indexes.
+- `runs/failures/…`, `runs/failure-changes`: the summary of each function's failures, and when it changed.
+- `{runs,logs}/_budgets/{tenant}`: what a tenant may still store, and the counts of what was dropped.
 - `runs/calls/…`: the invocation history. `runs/{called,called-by-tenant}/…` are its indexes.
 - `runs/signed/{message}/{try}`: responses to signed invocations, for duplicates.
 - `runs/failing-tasks`: background tasks that keep failing, by replica.
-- `logs/{tenant}/{parser}/…`: function logs by pod.
+- `logs/_lines/{tenant}/{parser}/…`: function logs by pod.
 - `provenance/{image,source,event}/{digest}/{tenant}/{parser}/…`: the event, code and Job that produced a
   revision. Never deleted.
 """
