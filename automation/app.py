@@ -62,8 +62,6 @@ from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.queries import FunctionLogs
 from automation.logs.stage_logs import StageLogs
-from automation.logs.stored_logs import FOLDER as LOG_FOLDER
-from automation.logs.stored_logs import BucketLogStore
 from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
 from automation.outbox import audit_log, cloudevents
@@ -73,7 +71,6 @@ from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
 from automation.runs.receiver import RecordReceiver
 from automation.runs.stopped_loops import StoppedLoops
-from automation.runs.storage_budget import create_budget
 from automation.runs.store import Runs
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.stored_tokens import StoredTokens
@@ -153,10 +150,7 @@ class Automation:
         self.builds = close_first(BuildQueries(deps.archive, deps.build_logs, deps.state, system=system))
         self.code = close_first(CodeArchive(deps.store, deps.storage_quota, deps.state, settings, system))
         self.provenance = close_first(ProvenanceQueries(deps.objects, deps.state, system))
-        bucket_logs = BucketLogStore(
-            deps.objects, system, create_budget(deps.objects, LOG_FOLDER, settings, system)
-        )
-        log_store = deps.collected_logs or bucket_logs
+        log_store = deps.collected_logs or deps.bucket_logs
         self.correlated_logs = close_first(
             CorrelatedLogs(deps.pod_logs, log_store, deps.function_list, system)
         )
@@ -164,7 +158,7 @@ class Automation:
         self.stage_logs = StageLogs(self.function_logs, deps.function_list, system)
         self.collector = FunctionLogCollector(
             logs=deps.pod_logs,
-            store=None if deps.collected_logs else bucket_logs,
+            store=None if deps.collected_logs else deps.bucket_logs,
             record=deps.runs.add,
             find_state=deps.state,
             cursor=deps.task_cursor(LOGS),

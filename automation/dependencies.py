@@ -7,6 +7,7 @@ as `app` and `event_processor`, use it. Other modules and all endpoints take wha
 import datetime
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, Protocol
 
 from automation.background.image_cleanup import Workloads
@@ -34,7 +35,7 @@ from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
 from automation.invocations.subscription_watcher import SubscriptionSource
 from automation.logs.sources import PodLogs
-from automation.logs.stored_logs import CollectedLogs
+from automation.logs.stored_logs import BucketLogStore, CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventSink
@@ -65,7 +66,7 @@ from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserv
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import ROOTS
-from automation.runs.storage_budget import create_budget
+from automation.runs.storage_budget import StorageBudget
 from automation.runs.store import RunStore
 from automation.secrets.function_secrets import SecretStorage
 from automation.secrets.secret_changes import SecretChangeStore
@@ -73,6 +74,8 @@ from automation.secrets.secret_owners import SecretOwners
 from automation.secrets.stored_tokens import TokenStorage
 from automation.settings import AutomationSettings
 from automation.status.backlogs import DeliveryReports
+from components.naming import LOGS
+from components.settings.tenant_quotas import MIB
 from kn_common.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
@@ -175,7 +178,16 @@ class Dependencies:
             clock=clock,
             system=system,
         )
-        self.runs = RunStore(objects, clock, system, create_budget(objects, ROOTS[0], settings, system))
+        create_budget = partial(
+            StorageBudget,
+            objects,
+            limit=settings.tenants.logs_mib * MIB // 2,  # Logs must not use up the room for failures.
+            days=settings.storage.context_days,
+            system=system,
+            has_room=self.volume.has_room_for_detail if settings.has_cluster_storage else None,
+        )
+        self.bucket_logs = BucketLogStore(objects, system, create_budget(LOGS))
+        self.runs = RunStore(objects, clock, system, create_budget(ROOTS[0]))
         self.history_buffer = HistoryBuffer(system)
         self.invocation_history = InvocationHistory(
             objects,

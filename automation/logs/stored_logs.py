@@ -116,7 +116,7 @@ class BucketLogStore:
     def _read_notes(self, function: FunctionId, since: int) -> Iterator[PodLine]:
         for drop in self._budget.list_dropped(function.owner) if self._budget.is_limited else ():
             if drop.function == function and (at := int(drop.at * SECOND)) > since:
-                reason = "the tenant has reached its storage limit (stack key tenantLogsMib)"
+                reason = "the tenant has reached its storage limit (tenantLogsMib), or the volume is full"
                 yield PodLine(
                     at, NOTE_POD, None, f"{NOTE_PREFIX}{reason}; lines dropped in this hour: {drop.items}"
                 )

@@ -47,6 +47,7 @@ class RecordReceiver:
         self._buffer = buffer
         self._history = history
         self._dropped = dropped
+        self._has_room = runs.budget.has_room
         self._get_state = get_state
         self._list_pods = list_pods
         self._is_local = is_local
@@ -132,7 +133,11 @@ class RecordReceiver:
                     self._dropped.add(function, buffered.dropped, self._now())
                     buffered.dropped = 0
                 state = self._get_state(function)
-                self._history.append(state, list(buffered.invocations(state)))
+                invocations = list(buffered.invocations(state))
+                if self._has_room():
+                    self._history.append(state, invocations)
+                elif invocations:
+                    self._dropped.add(function, len(invocations), self._now())
             except PlatformError:
                 should_retry = True
                 raise

@@ -6,14 +6,13 @@ The budget is a token bucket that holds one day's share of the limit, and refill
 writes within the retention period therefore fits the limit, and nothing has to be listed or deleted.
 """
 
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from automation.concurrency.documents import Document, Documents
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
-from automation.settings import AutomationSettings
 from components import stages
-from components.settings.tenant_quotas import MIB
 from kn_common.system import REAL, System
 
 BYTES_PER_INODE: Final = 16 * 1024
@@ -42,9 +41,17 @@ class StorageBudget:
     """The budgets of all tenants. A `limit` of 0 bytes means none. Methods raise DependencyUnavailable."""
 
     def __init__(
-        self, objects: ObjectStore, root: str, limit: int = 0, days: int = 7, system: System = REAL
+        self,
+        objects: ObjectStore,
+        root: str,
+        limit: int = 0,
+        days: int = 7,
+        system: System = REAL,
+        has_room: Callable[[], bool] | None = None,
     ) -> None:
-        self.is_limited = limit > 0
+        self.is_limited = limit > 0 or has_room is not None
+        self.has_room = has_room or (lambda: True)
+        """Returns whether the volume can take the detail of any tenant."""
         self.retention_seconds = days * _DAY
         self._capacity = limit / (days + 1)
         self._objects = objects
@@ -63,7 +70,9 @@ class StorageBudget:
             budget.update(used=used, at=now)
             return True
 
-        return not self.is_limited or self._documents.update(self._folder + function.owner, charge)
+        return self.has_room() and (
+            not self._capacity or self._documents.update(self._folder + function.owner, charge)
+        )
 
     def add_dropped(self, function: FunctionId, items: int, at: float) -> None:
         """Count items that were not stored."""
@@ -85,12 +94,3 @@ class StorageBudget:
             for key in ([self._folder + tenant] if tenant else self._objects.keys(self._folder))
             for name, (at, items) in self._documents.read(key).get("dropped", {}).items()
         )
-
-
-def create_budget(
-    objects: ObjectStore, root: str, settings: AutomationSettings, system: System
-) -> StorageBudget:
-    """Return the budget for logs or for failures. Each has its own half of the limit."""
-    return StorageBudget(
-        objects, root, settings.tenants.logs_mib * MIB // 2, settings.storage.context_days, system
-    )

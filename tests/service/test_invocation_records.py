@@ -10,10 +10,13 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.logs.lines import PodLine
+from automation.retention.volume import StorageVolume
 from automation.runs import history_buffer
 from automation.runs.failure_samples import MAX_SIMILAR_FAILURES, PROCESS_ENDED
 from automation.runs.record import FAILURE_RESPONSE, milliseconds
 from automation.runs.store import Query
+from automation.settings import AutomationSettings
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels
@@ -446,3 +449,23 @@ async def test_steady_small_batches_get_a_longer_interval(invocations, interval,
 
     intervals = [response.headers[record_endpoint.INTERVAL_HEADER] for response in responses]
     assert (intervals[0], intervals[-1]) == ("1", interval)
+
+
+async def test_nearly_full_volume_keeps_only_counts(site, monkeypatch):
+    monkeypatch.setattr(AutomationSettings, "has_cluster_storage", True)
+    monkeypatch.setattr(StorageVolume, "has_room_for_detail", lambda _: False)
+    replica = Replica(site)
+    await replica.send(failed=[site.failure("e1")], succeeded=[site.record("e2")])
+    replica.store()
+    site.parts.bucket_logs.put(site.function, [PodLine(10**18, "pod", 1, "handled")])
+    (listed,) = (await replica.client.json("/functions"))["functions"]
+    page = await replica.client.json("/runs", all="true")
+    assert (listed["failed_calls"], listed["last_failure"], page["runs"], page["dropped_records"]) == (
+        1,
+        None,
+        [],
+        3,
+    )
+    assert (
+        "lines dropped in this hour: 1" in (await replica.client.get(f"/functions/{site.function}/logs")).text
+    )
