@@ -41,6 +41,7 @@ MAX_LIMIT: Final = 100
 
 _THREADS: Final = 8
 _JSON: Final = "application/json"
+_MAX_WAIT_SECONDS: Final = 2.0
 _MAX_REPAIRED: Final = 100_000
 _RESERVE: Final = 0.25
 """The part of a tenant's budget that one function's flood of failures leaves for other failures."""
@@ -93,6 +94,9 @@ class RunStore:
         self._objects = objects
         self._clock = clock
         self._threads = system.executor(_THREADS, "runs")
+        self._system = system
+        self._writes: dict[Callable[[float], bool], FunctionId] = {}
+        """The writes in progress, by the function that waits for their end."""
         self.budget = budget or StorageBudget(objects, record.ROOTS[0], system=system)
         self.summaries = SummaryStore(objects, clock, system)
 
@@ -105,7 +109,13 @@ class RunStore:
         for entry in entries:
             by_function[entry.function].append(entry)
         for function, group in by_function.items():
-            self._add(function, group, event if event and len(event) <= MAX_EVENT_BYTES else b"")
+            ended = self._system.event()
+            self._writes[ended.wait] = function
+            try:
+                self._add(function, group, event if event and len(event) <= MAX_EVENT_BYTES else b"")
+            finally:
+                del self._writes[ended.wait]
+                ended.set()
 
     def save_event(self, run_id: str, message: bytes) -> None:
         """Store a run's event so that it can be resent, unless it is too large."""
@@ -134,6 +144,7 @@ class RunStore:
         `uses_summary` saves three requests for each failed run of one function, but omits its log lines.
         """
         function = FunctionId(query.third_party_id, query.parser_id)
+        self._wait_for_writes([function] if uses_summary else [])
         summarized = self.summaries.read(function).list_runs(self._clock()) if uses_summary else ()
         known = {(run.id, milliseconds(run.listed_at)): run for run in summarized if run.kind == record.CALL}
         prefix, scan = _list_prefix(query), self._scan(query)
@@ -161,6 +172,7 @@ class RunStore:
 
     def failures(self, functions: Sequence[FunctionId]) -> dict[FunctionId, Failures]:
         """Return the last day's failures of those functions that have any."""
+        self._wait_for_writes(functions)
         failed = self.summaries.select_failed(functions) if len(functions) > 1 else functions
         return {
             function: failures
@@ -210,6 +222,13 @@ class RunStore:
     def close(self) -> None:
         """Release threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _wait_for_writes(self, functions: Sequence[FunctionId]) -> None:
+        """Let summaries catch up, so that this replica's status agrees with the runs that it has listed."""
+        deadline = self._system.monotonic() + _MAX_WAIT_SECONDS
+        for wait, function in self._writes.copy().items():
+            if function in functions:
+                wait(max(0, deadline - self._system.monotonic()))
 
     def _read_entries(self, id_prefix: str) -> tuple[list[Entry], bool]:
         """Return a run's entries, and whether its event is stored."""
