@@ -59,6 +59,7 @@ from automation.quotas import reservations
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
+from automation.quotas.storage_budget import StorageBudget
 from automation.retention.expiry import AgingObjects
 from automation.retention.volume import StorageVolume
 from automation.rollouts.public_addresses import AddressReader, PublicAddresses
@@ -66,7 +67,6 @@ from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserv
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import ROOTS
-from automation.runs.storage_budget import StorageBudget
 from automation.runs.store import RunStore
 from automation.secrets.function_secrets import SecretStorage
 from automation.secrets.secret_changes import SecretChangeStore

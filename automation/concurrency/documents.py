@@ -5,13 +5,22 @@ import json
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast
 
-from automation.ports import ObjectStore
 from kn_common.system import REAL, System
 
 Document = dict[str, Any]
 _Result = TypeVar("_Result")
+
+
+class Bucket(Protocol):
+    """The part of `ports.ObjectStore` that documents need."""
+
+    def get(self, key: str) -> bytes | None:
+        """Return an object, or None if it does not exist."""
+
+    def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
+        """Replace an object conditionally."""
 
 
 @dataclass
@@ -34,7 +43,7 @@ class _Batch:
 class Documents:
     """Reads and changes documents. Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
+    def __init__(self, objects: Bucket, system: System = REAL) -> None:
         self._objects = objects
         self._system = system
         self._lock = system.lock()

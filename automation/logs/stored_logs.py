@@ -23,7 +23,7 @@ from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import now_ns
 from automation.ports import ObjectStore
-from automation.runs.storage_budget import StorageBudget, compute_cost
+from automation.quotas.storage_budget import StorageBudget, compute_cost
 from kn_common.system import REAL, System
 
 FOLDER: Final = "logs/"

@@ -12,8 +12,8 @@ from typing import Final
 from automation.concurrency.listings import MAX_SCANNED, tenant_prefixes
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
+from automation.quotas.storage_budget import StorageBudget
 from automation.runs.record import reverse_timestamp
-from automation.runs.storage_budget import StorageBudget
 from automation.runs.store import Query
 
 WINDOW: Final = datetime.timedelta(days=1)

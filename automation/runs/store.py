@@ -19,6 +19,7 @@ from automation.events import model
 from automation.events.model import FunctionId
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
+from automation.quotas.storage_budget import StorageBudget, compute_cost
 from automation.runs import record
 from automation.runs.failure_samples import MAX_EVENT_BYTES
 from automation.runs.failure_summary import MAX_RUNS, Attempt, Failures, FailureSummary
@@ -32,7 +33,6 @@ from automation.runs.record import (
     Run,
     milliseconds,
 )
-from automation.runs.storage_budget import StorageBudget, compute_cost
 from automation.runs.summary_store import SummaryStore
 from kn_common.system import REAL, System
 

@@ -6,10 +6,10 @@ from pathlib import PurePosixPath
 
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.stored_logs import BucketLogStore
+from automation.quotas.storage_budget import StorageBudget
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent
-from automation.runs.storage_budget import StorageBudget
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from kn_common.system import System

@@ -5,9 +5,9 @@ import random
 import pytest
 
 from automation.events.model import FunctionId
+from automation.quotas.storage_budget import BYTES_PER_INODE
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.record import CANCELLED, FAILURE_RESPONSE, REQUESTED, STARTED, SUCCEEDED
-from automation.runs.storage_budget import BYTES_PER_INODE
 from automation.runs.store import Query
 from components.settings.stores import derive_store_keys
 from tests.automation.factories import FUNCTION
