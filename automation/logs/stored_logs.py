@@ -34,7 +34,7 @@ DAY: Final = 24 * HOUR
 STORAGE_LAG_SECONDS: Final = 300
 """Age by which a line has been stored, unless the storage is unavailable."""
 NOTE_PREFIX: Final = "[knative-lambda] log lines may be missing: "
-NOTE_POD: Final = "knative-lambda"
+NOTE_POD: Final = "-"
 """The pod name of a note that concerns all pods of a function."""
 _FIRST_READS: Final = 8
 _MAX_READS: Final = 32
