@@ -367,6 +367,7 @@ class Runs:
     def __init__(self, store: RunStore, system: System = REAL) -> None:
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read", system=system)
+        self._writers = BoundedExecutor(_THREADS, what="failures are being stored", system=system)
 
     async def list(self, query: Query, *, uses_summary: bool = False) -> Page:
         """Return one page of runs, newest first. See `RunStore.page`."""
@@ -385,7 +386,7 @@ class Runs:
     async def add(self, entry: Entry, event: bytes | None = None) -> None:
         """Add an entry, and store the run's event if there is one. Errors are logged, not raised."""
         try:
-            await self._readers.run(lambda: self._store.add([entry], event), requester())
+            await self._writers.run(lambda: self._store.add([entry], event), requester())
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("failed to record an invocation as a run", extra=extra)
@@ -401,4 +402,5 @@ class Runs:
     def close(self) -> None:
         """Stop accepting requests."""
         self._readers.close()
+        self._writers.close()
         self._store.close()
