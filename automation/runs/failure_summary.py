@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, Self
 
 from automation.concurrency.documents import Document
 from automation.runs.record import MAX_ENTRIES, Entry, IndexEntry, Run, fold, milliseconds
+from automation.runs.retention import RETENTION
 
 FAILURE_WINDOW: Final = datetime.timedelta(days=1)
 MAX_RUNS: Final = 30
@@ -90,7 +91,8 @@ class FailureSummary:
         """Count failures."""
         if not added:
             return
-        attempts, totals = sorted({*self.attempts, *added}), self._document.get("totals", {})
+        expired, totals = milliseconds(now - RETENTION), self._document.get("totals", {})
+        attempts = sorted(attempt for attempt in {*self.attempts, *added} if attempt.at_ms > expired)
         excess: dict[str, list[Attempt]] = {attempt.run_id: [] for attempt in attempts[:-MAX_ATTEMPTS]}
         listed = self._document["attempts"] = list[Attempt]()
         for attempt in attempts:

@@ -56,6 +56,10 @@ def test_summary_is_bounded_and_keeps_the_count(storage, monkeypatch):
     )
     storage.seconds += DAY + 1
     assert runs.failures([FUNCTION]) == {}
+    storage.seconds += 7 * DAY
+    runs.add([storage.failure("later")])
+    summary = runs.summaries.read(FUNCTION)
+    assert (summary.count(start), len(summary.list_runs(storage.now()))) == (1, 1)
 
 
 def test_summary_is_repaired_after_a_failed_write(storage):
