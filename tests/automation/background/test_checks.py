@@ -77,7 +77,9 @@ def run_survey(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessExits(lambda function: pods)
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
-    seen = SimpleNamespace(summaries=lambda: summaries, list_stacks=list, list_functions=lambda: deployed)
+    seen = SimpleNamespace(
+        recent_summaries=lambda: summaries, list_stacks=list, list_functions=lambda: deployed
+    )
     troubles = HealthMonitor(
         runs=runs, function_list=seen, stacks=seen, services=seen, clock=lambda: NOW, process_exits=ends
     )
