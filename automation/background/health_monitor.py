@@ -6,6 +6,7 @@ failed invocation counts even if the function's own counters were lost with its 
 
 import datetime
 import sys
+from collections import Counter
 from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Final, NamedTuple, Self
@@ -93,7 +94,7 @@ class HealthMonitor:
         self._orphan_candidates: frozenset[FunctionId] | None = None
         self._failures: dict[FunctionId, _RecentFailures] = {}
         self.failed_calls: Mapping[FunctionId, int] = {}
-        """Recent failed invocations by function. Retries of one event count once."""
+        """Recent failed invocations by function, most first. Retries of one event count once."""
         self.broken: frozenset[FunctionId] = frozenset()
         """Functions whose revision does not start."""
         self.unknown: frozenset[FunctionId] = frozenset()
@@ -101,7 +102,7 @@ class HealthMonitor:
 
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
-        now, counts = self._clock(), {}
+        now, counts = self._clock(), Counter[FunctionId]()
         oldest = (now - FAILURE_WINDOW).timestamp()
         changes = {
             function: at for function, at in self._runs.summaries.list_changes().items() if at > oldest
@@ -120,7 +121,7 @@ class HealthMonitor:
         for function, failures in self._failures.items():
             function = named.get(function, function)
             counts[function] = self._count_unresolved(function, failures)
-        self.failed_calls = {function: count for function, count in counts.items() if count}
+        self.failed_calls = {function: count for function, count in counts.most_common() if count}
         return len(self.failed_calls)
 
     def next_interval(self) -> float:

@@ -6,6 +6,7 @@ The budget is a token bucket that holds one day's share of the limit, and refill
 writes within the retention period therefore fits the limit, and nothing has to be listed or deleted.
 """
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
@@ -13,14 +14,16 @@ from automation.concurrency.documents import Document, Documents
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from components import stages
+from components.manifests.storage_volume import BYTES_PER_INODE
 from kn_common.system import REAL, System
 
-BYTES_PER_INODE: Final = 16 * 1024
-"""ext4 has one inode for this many bytes. With it as the minimum cost, one limit bounds both."""
+FOLDER: Final = "_budgets"
 _BLOCK_BYTES: Final = 4096
 _HOUR: Final = 3600
 _DAY: Final = 24 * _HOUR
 _MAX_DROPS: Final = 2000
+_ADVANCE: Final = 0.001
+"""The part of the remaining budget that a replica takes at once, so that few objects need a second write."""
 
 
 class Drop(NamedTuple):
@@ -33,7 +36,10 @@ class Drop(NamedTuple):
 
 
 def compute_cost(size: int, inodes: int) -> int:
-    """Return the part of a volume, in bytes, that files and folders with this total size use."""
+    """Return the part of a volume, in bytes, that files and folders with this total size use.
+
+    Each inode costs at least its share of the volume, so that one limit bounds both bytes and inodes.
+    """
     return max(size + inodes * _BLOCK_BYTES, inodes * BYTES_PER_INODE)
 
 
@@ -56,23 +62,35 @@ class StorageBudget:
         self._capacity = limit / (days + 1)
         self._objects = objects
         self._documents = Documents(objects, system)
-        self._folder = f"{root}_budgets/"
+        self._folder = f"{root}{FOLDER}/"
         self._system = system
+        self._advances = Counter[str]()
+        self._lock = system.lock()
 
     def spend(self, function: FunctionId, cost: int, reserve: float = 0.0) -> bool:
         """Charge a function's tenant, or return False if less than the fraction `reserve` would remain."""
-
-        def charge(budget: Document) -> bool:
-            now = max(self._system.time(), charged_at := budget.get("at", 0))
-            used = max(0, budget.get("used", 0) - (now - charged_at) * self._capacity / _DAY) + cost
-            if used > self._capacity * (1 - reserve):
-                return False
-            budget.update(used=used, at=now)
+        if not self.has_room():
+            return False
+        if not self._capacity:
             return True
+        with self._lock:
+            if self._advances[function.owner] >= cost:
+                self._advances[function.owner] -= cost
+                return True
 
-        return self.has_room() and (
-            not self._capacity or self._documents.update(self._folder + function.owner, charge)
-        )
+        def charge(budget: Document) -> int:
+            now = max(self._system.time(), charged_at := budget.get("at", 0))
+            used = max(0, budget.get("used", 0) - (now - charged_at) * self._capacity / _DAY)
+            if cost > (room := self._capacity * (1 - reserve) - used):
+                return 0
+            amount = max(cost, int(room * _ADVANCE))
+            budget.update(used=used + amount, at=now)
+            return amount
+
+        if charged := self._documents.update(f"{self._folder}{function.owner}", charge):
+            with self._lock:
+                self._advances[function.owner] += charged - cost
+        return bool(charged)
 
     def add_dropped(self, function: FunctionId, items: int, at: float) -> None:
         """Count items that were not stored."""

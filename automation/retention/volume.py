@@ -12,6 +12,7 @@ from typing import Final
 
 from automation.errors import DependencyUnavailable
 from automation.periodic.periodic_tasks import ShouldStop
+from automation.quotas import storage_budget
 from automation.retention.expiry import AgingObjects, delete_older
 from automation.retention.holds import Holds
 from components.manifests.storage_volume import REMEDY, REPORT_SECONDS, WARNING_SHARE, FreeSpace
@@ -96,6 +97,7 @@ class Eviction:
 
     def _evict(self, should_stop: ShouldStop) -> int:
         cutoff, holds = self._clock() - self._max_age, self._find_holds()
+        holds.names.add(storage_budget.FOLDER)  # It has the counts of what was dropped.
         return sum(delete_older(self._objects, prefix, cutoff, holds, should_stop) for prefix in _DETAIL)
 
     def _has_room(self) -> bool:

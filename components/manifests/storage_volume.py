@@ -16,7 +16,7 @@ WARNING_SHARE: Final = 0.2
 """The free share of a volume below which the doctors and the alert warn."""
 REMEDY: Final = "raise storesVolumeGib, or delete unused functions"
 
-_BYTES_PER_INODE: Final = 16_384
+BYTES_PER_INODE: Final = 16_384
 """The default of ext4."""
 
 _SCRIPT: Final = f"""\
@@ -47,7 +47,7 @@ class FreeSpace:
         gib, block_size, blocks, free_blocks, inodes, free_inodes = map(int, report.split())
         return cls(
             to_share(free_blocks * block_size, min(blocks * block_size, gib << 30)),
-            to_share(free_inodes, min(inodes, (gib << 30) // _BYTES_PER_INODE)),
+            to_share(free_inodes, min(inodes, (gib << 30) // BYTES_PER_INODE)),
         )
 
     @property

@@ -40,6 +40,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "serviceImageBuild": "true",  # pins the image by its digest
         "storageExpiry": "true",
         "tenantIsolation": "true",
+        "tenantLogsMib": "102400",
         "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
         "waitForReady": "true",
     },

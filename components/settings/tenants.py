@@ -46,7 +46,8 @@ class TenantSettings(Group):
     logs_mib: int = setting(values.within(0, 1_000_000_000), 0, variable="TENANT_LOGS_MIB")
     """Storage for the logs and failed invocations of each tenant with its stages, in MiB. 0 means no limit.
 
-    Above the limit, log lines and failed invocations are only counted.
+    Above the limit, log lines and failed invocations are only counted. `defaults` does not change the limit
+    of the in-cluster storage.
 
     Default: a quarter of `storesVolumeGib` with the in-cluster storage; otherwise no limit.
     """

@@ -171,13 +171,17 @@ def test_objects_overwrite_and_list_in_order(kind, url, closed, request):
     endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
     settings = s3_settings(endpoint, context_bucket="states")
     objects = closed(MemoryObjects() if kind == "memory" else S3Objects(settings))
-    names = [f"index/{number:04}" for number in range(FIRST_PAGE_SIZE + 5)]
-    for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
+    names = [f"runs/index/{number:04}" for number in range(FIRST_PAGE_SIZE + 5)]
+    for key, body in (
+        ("logs/b c", b"first"),
+        ("logs/b c", b"second"),
+        *zip(names[::-1], itertools.repeat(b"")),
+    ):
         objects.put(key, body, "text/plain")
-    assert objects.get("a/b c") == b"".join(iter(objects.stream("a/b c").read, b"")) == b"second"
+    assert objects.get("logs/b c") == b"".join(iter(objects.stream("logs/b c").read, b"")) == b"second"
     assert (objects.get(names[0]), objects.get("missing"), objects.stream("missing")) == (b"", None, None)
-    assert ([*objects.keys("index/")], [*objects.keys("nothing/")]) == (names, [])
-    assert [*objects.keys("index/", after=names[2])] == names[3:]
+    assert ([*objects.keys("runs/index/")], [*objects.keys("nothing/")]) == (names, [])
+    assert [*objects.keys("runs/index/", after=names[2])] == names[3:]
 
 
 @cases(("s3", None), ("s3", b"a"), ("minio", None), ("minio", b"a"))

@@ -29,7 +29,13 @@ from tests.loopback import own_address
 from tests.on_the_path import needs
 from tests.waiting import eventually
 
-KEPT = {"runs/signed/1/1", "runs/entries/unfinished/event", "builds/parked-events/1", "audit-events/1"}
+KEPT = {
+    "logs/_budgets/tp1",
+    "runs/signed/1/1",
+    "runs/entries/unfinished/event",
+    "builds/parked-events/1",
+    "audit-events/1",
+}
 
 
 @pytest.mark.parametrize(
@@ -61,11 +67,11 @@ async def test_oldest_detail_is_deleted_until_there_is_room(expiry, room, left, 
     for key in KEPT:
         objects.put(key, b"", "text/plain")
     for name, hours in zip("dcba", (64, 32, 16, 16), strict=True):
-        objects.put(f"logs/{name}", b"", "text/plain")
+        objects.put(f"logs/tp1/{name}", b"", "text/plain")
         world.clock.forward(hours=hours)
     eviction = Eviction(
         settings=StorageSettings(expiry=expiry),
-        volume=mock.Mock(read=lambda: FreeSpace(len(world.files("logs/")) <= room)),
+        volume=mock.Mock(read=lambda: FreeSpace(len(world.files("logs/tp1/")) <= room)),
         objects=objects,
         find_holds=lambda: Holds({"unfinished"}),
         clock=world.clock,
@@ -74,7 +80,7 @@ async def test_oldest_detail_is_deleted_until_there_is_room(expiry, room, left, 
     with fails if len(left) > room else contextlib.nullcontext():
         for _ in range(15):
             eviction.run_once()
-    assert world.files().keys() == KEPT | {f"logs/{name}" for name in left}
+    assert world.files().keys() == KEPT | {f"logs/tp1/{name}" for name in left}
 
 
 class GatewayWorld(StorageWorld):
@@ -83,13 +89,13 @@ class GatewayWorld(StorageWorld):
 
 
 @contextlib.contextmanager
-def run_gateway(buckets, host):
+def run_gateway(buckets, address):
     """Run the command of the storage's container."""
     from tests.knative_install.mirrors import build_gateway  # slow to import
 
     (program := buckets.parents[1] / "versitygw").unlink(missing_ok=True)
     program.symlink_to(build_gateway())
-    variables = {"VGW_PORT": f"{host}:7070", "ROOT_ACCESS_KEY": "local", "ROOT_SECRET_KEY": "local-secret"}
+    variables = {"VGW_PORT": address, "ROOT_ACCESS_KEY": "local", "ROOT_SECRET_KEY": "local-secret"}
     variables |= {"PATH": f"{program.parent}:{os.environ['PATH']}", "AWS_EC2_METADATA_DISABLED": "true"}
     command = storage_volume.create_command(str(buckets), 10, [CONTEXTS, "state"])
     with subprocess.Popen(command, env=variables, start_new_session=True) as server:
@@ -98,6 +104,12 @@ def run_gateway(buckets, host):
             yield
         finally:
             os.killpg(server.pid, signal.SIGKILL)
+
+
+@pytest.fixture
+def address():
+    with own_address(7070) as (host, (port,)):
+        yield f"{host}:{port}"
 
 
 @pytest.fixture
@@ -112,12 +124,12 @@ def volume(tmp_path):
 
 
 @pytest.fixture
-async def on_disk(volume, make_world, monkeypatch):
+async def on_disk(volume, address, make_world, monkeypatch):
     """A World whose buckets are on 64 MiB of ext4, and a function that runs their server."""
     monkeypatch.setattr(AutomationSettings, "has_cluster_storage", True)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "local")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "local-secret")
-    url = f"http://{(host := own_address())}:7070"
+    url = f"http://{address}"
     world = make_world(
         GatewayWorld,
         buckets=volume / "buckets",
@@ -126,10 +138,10 @@ async def on_disk(volume, make_world, monkeypatch):
         tenants=TenantSettings(logs_mib=2560),
     )
     world.clock.forward(seconds=time.time() - world.clock().timestamp())
-    with run_gateway(world.buckets, host):
+    with run_gateway(world.buckets, address):
         world.run("deploy v1")
         world.run("deploy v2")
-    return world, lambda: run_gateway(world.buckets, host)
+    return world, lambda: run_gateway(world.buckets, address)
 
 
 def with_real_storage(test):

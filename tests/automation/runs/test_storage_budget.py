@@ -85,7 +85,14 @@ def test_jobs_durable_runs_and_dismissals_are_never_dropped(storage):
         ({"storageProvider": "aws"}, None),
     ],
 )
-def test_only_the_storage_in_the_cluster_has_a_default_limit(keys, limit):
+def test_limit_of_the_cluster_storage_follows_its_volume(keys, limit):
     assert (
         derive_store_keys({"environment": "dev", "stores": "cluster", **keys}).get("tenantLogsMib") == limit
     )
+
+
+def test_large_budget_is_rarely_written(storage):
+    storage.limit = 51_200 * MIB
+    logs = storage.open_logs()
+    requests = storage.objects.measure(lambda: [logs.put(FUNCTION, [storage.line("a")]) for _ in range(100)])
+    assert requests == {"GET": 1, "PUT": 100 + 1}
