@@ -117,10 +117,11 @@ class DeploymentEngine(Protocol):
     def remove(self, stack: str, *, expect: str) -> None:
         """Delete the stack and its resources, if it exists. Raises the errors of `up`."""
 
-    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
+    def list_stacks(self, prefix: str = "", after: str = "", *, eager: bool = False) -> Iterator[StackEntry]:
         """Yield the stacks whose names begin with `prefix` and come after `after`, sorted.
 
-        They are read lazily from storage. Raises DependencyUnavailable.
+        They are read lazily, unless `eager`, which needs fewer requests for all. Raises
+        DependencyUnavailable.
         """
 
     def check(self) -> None:

@@ -83,7 +83,7 @@ class FunctionList:
 
     def refresh_listing(self) -> list[StackEntry]:
         """List all stacks, and share the result with `list_recent`. Raises DependencyUnavailable."""
-        return self._shared_listing.put(None, list(self._engine.list_stacks()))
+        return self._shared_listing.put(None, list(self._engine.list_stacks(eager=True)))
 
     def list_recent(self, after: str = "") -> Iterator[StackEntry]:
         """Yield the stacks as they were up to a minute ago, for background tasks."""

@@ -78,9 +78,9 @@ class StoredStacks:
                     steps.append(step_of("update", recorded, changed))
         return tuple(steps)
 
-    def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
+    def list_stacks(self, prefix: str = "", after: str = "", *, eager: bool = False) -> Iterator[StackEntry]:
         with translate_errors("*"):
-            for entry in self._storage.iter_stacks(self._project, prefix, after):
+            for entry in self._storage.iter_stacks(self._project, prefix, after, eager=eager):
                 yield StackEntry(entry.name, entry.mark)
 
     def check(self) -> None:

@@ -9,7 +9,7 @@ from typing import Protocol, runtime_checkable
 
 from kn_common.state_storage.errors import BackendError
 from kn_common.state_storage.folder import FileBackend
-from kn_common.state_storage.pages import Part
+from kn_common.state_storage.pages import FIRST_PAGE_SIZE, Part
 from kn_common.system import REAL, System
 
 
@@ -53,7 +53,9 @@ class Backend(Protocol):
     def list(self, folder: str) -> list[str]:
         """Return the sorted names directly in a folder. A missing folder is empty."""
 
-    def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
+    def pages(
+        self, folder: str, prefix: str = "", after: str = "", first_size: int = FIRST_PAGE_SIZE
+    ) -> Iterator[Part]:
         """Yield the files directly in a folder whose names start with `prefix` and sort after `after`.
 
         Requests each page of the listing only when it is needed.

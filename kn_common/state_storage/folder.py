@@ -135,10 +135,12 @@ class FileBackend:
             except (FileNotFoundError, NotADirectoryError):
                 return []
 
-    def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
+    def pages(
+        self, folder: str, prefix: str = "", after: str = "", first_size: int = FIRST_PAGE_SIZE
+    ) -> Iterator[Part]:
         """List the folder once, and read the files' attributes page by page."""
         names = [name for name in self.list(folder) if name.startswith(prefix) and name > after]
-        start, size = 0, FIRST_PAGE_SIZE
+        start, size = 0, first_size
         while start < len(names):
             page_names = names[start : start + size]
             start, size = start + size, PAGE_SIZE

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from kn_common.state_storage.backend import Backend
 from kn_common.state_storage.compression import checkpoint_keys
+from kn_common.state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part
 from kn_common.state_storage.stack_names import StackRef, is_name
 
 STACKS: Final = ".pulumi/stacks"
@@ -30,11 +31,19 @@ class ListedStack(NamedTuple):
     """Key of the checkpoint. Empty if unknown."""
 
 
-def list_stacks(backend: Backend, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
-    """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name."""
+def list_stacks(
+    backend: Backend, project: str, prefix: str = "", after: str = "", *, eager: bool = False
+) -> Iterator[ListedStack]:
+    """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name.
+
+    `eager` reads all pages first. That takes fewer requests if the caller needs every stack.
+    """
     folder = f"{STACKS}/{project}"
     looked_up: set[str] = set()  # Stacks whose files may be on a later page, or that are known not to exist.
-    for files, has_more in backend.pages(folder, prefix, after):
+    pages = backend.pages(folder, prefix, after, PAGE_SIZE if eager else FIRST_PAGE_SIZE)
+    if eager:
+        pages = iter([Part([file for page in pages for file in page.files], False)])
+    for files, has_more in pages:
         stacks: dict[str, ListedStack] = {}
         for file, version in files:
             match = CHECKPOINT.fullmatch(file)

@@ -265,11 +265,13 @@ class S3Backend:
         with self._translate_errors("list", folder):
             return sorted(self._s3.names(self._address.bucket, f"{self._key(folder)}/"))
 
-    def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
+    def pages(
+        self, folder: str, prefix: str = "", after: str = "", first_size: int = FIRST_PAGE_SIZE
+    ) -> Iterator[Part]:
         """Request one page of the listing at a time."""
         start = f"{self._key(folder)}/"
         first: dict[str, Any] = {
-            "MaxKeys": FIRST_PAGE_SIZE,
+            "MaxKeys": first_size,
             **({"StartAfter": start + after} if after else {}),
         }
         with self._translate_errors("list", folder):

@@ -269,12 +269,14 @@ class Storage:
         matches = map(CHECKPOINT.fullmatch, self.backend.list(f"{STACKS}/{project}"))
         return sorted({match["stack"] for match in matches if match and is_name(match["stack"])})
 
-    def iter_stacks(self, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
+    def iter_stacks(
+        self, project: str, prefix: str = "", after: str = "", *, eager: bool = False
+    ) -> Iterator[ListedStack]:
         """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name.
 
-        Requests each page of the listing only when it is needed. Remembers the checkpoints' keys for `load`.
+        Unless `eager`, requests each page only when it is needed. Remembers the checkpoints' keys for `load`.
         """
-        for entry in list_stacks(self.backend, project, prefix, after):
+        for entry in list_stacks(self.backend, project, prefix, after, eager=eager):
             if entry.key:
                 self._key_cache.put(StackRef(project, entry.name), entry.key)
             yield entry

@@ -23,7 +23,7 @@ class Killed(BaseException):
     """Simulates the death of the process."""
 
 
-def raise_unavailable(*_):
+def raise_unavailable(*_, **__):
     """Replaces a method of an unavailable system."""
     raise DependencyUnavailable("it is away")
 

@@ -78,7 +78,7 @@ class BucketClient:
             "LIST folder", lambda: sorted({name.partition("/")[0] for name, _ in self._files(folder)})
         )
 
-    def pages(self, folder, prefix="", after=""):
+    def pages(self, folder, prefix="", after="", first_size=0):
         files = self._request("LIST stacks", lambda: self._files(folder))
         yield Part([(name, mark) for name, mark in files if name.startswith(prefix) and name > after], False)
 

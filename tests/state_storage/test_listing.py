@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kn_common.state_storage import folder, s3
+from kn_common.state_storage import folder, listing, s3
 from kn_common.state_storage.backend import open_backend
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.listing import list_stacks
@@ -26,7 +26,9 @@ class PagedBackend(FileBackend):
         super().__init__("/nowhere")
         self._names, self._size = sorted(names), size
 
-    def pages(self, folder: str, prefix: str = "", after: str = "") -> itertools.chain[Part]:
+    def pages(
+        self, folder: str, prefix: str = "", after: str = "", first_size: int = 0
+    ) -> itertools.chain[Part]:
         names = [(name, name) for name in self._names if name.startswith(prefix) and name > after]
         offsets = range(0, len(names), self._size)
         return itertools.chain(
@@ -59,7 +61,7 @@ def test_lists_each_name_once_in_order(
 def test_mark_tracks_state_and_load_skips_lookup(
     kind: str, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in (folder, s3):
+    for module in (folder, listing, s3):
         monkeypatch.setattr(module, "FIRST_PAGE_SIZE", 5)
         monkeypatch.setattr(module, "PAGE_SIZE", 4)
     backend = open_backend(str(tmp_path) if kind == "folder" else request.getfixturevalue("s3_url"))
@@ -79,6 +81,7 @@ def test_mark_tracks_state_and_load_skips_lookup(
     ]
 
     monkeypatch.setattr(backend, "modified", _fail_on_lookup)
+    assert [entry.name for entry in storage.iter_stacks("p", eager=True) if entry.mark] == NAMES
     assert storage.load(StackRef("p", changed_entry.name)) == b"three"
 
 
