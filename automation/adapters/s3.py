@@ -11,6 +11,7 @@ the build context bucket.
 import io
 import itertools
 import logging
+import re
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
@@ -45,6 +46,8 @@ _USER_AGENT: Final = "knative-lambda"
 PREFETCH_BYTES: Final = 8 * 1024 * 1024
 """Maximum number of bytes that each concurrent read prefetches."""
 _PREFETCH_CHUNKS: Final = 32
+_UPLOAD_KEY: Final = re.compile(rf"{naming.CONTEXTS}[^/]+/[^/]+/code/[0-9a-f]{{64}}")
+"""An upload is never a folder, so reading it needs no listing."""
 
 
 class Chunk(NamedTuple):
@@ -81,7 +84,8 @@ class S3Store:
         folder = source.key.rstrip("/") + "/"
         sender_bucket = source.bucket != self._source_bucket
         with translate_errors(f"s3://{source.bucket}/{source.key}", foreign=sender_bucket):
-            members = self._list(source.bucket, folder)
+            is_upload = source.bucket == self._context_bucket and _UPLOAD_KEY.fullmatch(source.key)
+            members = {} if is_upload else self._list(source.bucket, folder)
             code = (
                 select_source_files(self._folder_code(source.bucket, members))
                 if members
