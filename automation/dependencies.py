@@ -206,7 +206,7 @@ class Dependencies:
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
         self.stage_expiries = Expiries(objects, system)
         self.quotas = TenantQuotas(settings, reserved, self.stage_expiries, self.function_list, system)
-        self.storage_quota = StorageQuota(settings, self.store, self.function_list, self.quotas)
+        self.storage_quota = StorageQuota(settings, self.store, self.function_list, self.quotas, system)
         self.job_runs = JobRuns(self.jobs, self.runs, self.state, settings, self.quotas, clock)
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),
@@ -217,7 +217,7 @@ class Dependencies:
             self.own_images,
             self.gates,
         )
-        """Observers that record something about each update."""
+        """Observers that record something about each update. They do not depend on each other."""
         # Added after the clients and so closed before them, because running updates still use them.
         self.resources.callback(self.stacks.close, STACKS_GRACE_SECONDS)
 

@@ -82,8 +82,8 @@ class BuildRecorder:
 
     def _is_archived(self, entry: Entry) -> bool:
         """Return whether an earlier event already archived this entry."""
-        stored = self._archive.find(entry.build_id)
-        return bool(stored and stored.job_name == entry.job_name and stored.status == entry.status)
+        stored = self._archive.reload(entry)
+        return bool(stored and stored.status == entry.status)
 
     def _archive_log(self, entry: Entry, state: FunctionState) -> None:
         live_log = self._live.open(entry.job_name, follow=False)

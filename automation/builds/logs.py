@@ -64,6 +64,7 @@ class LogFollower:
         system: System = REAL,
     ) -> None:
         self._entry = entry
+        self._is_entry_stale = False
         self._archive = archive
         self._live = live
         self._reload_entry = reload_entry
@@ -111,7 +112,9 @@ class LogFollower:
 
     def _open(self) -> LogChunk:
         """Open the log in the archive or the pod, if it exists already."""
-        previous, self._entry = self._entry, self._reload_entry() or self._entry
+        previous, is_stale, self._is_entry_stale = self._entry, self._is_entry_stale, True
+        if is_stale:
+            self._entry = self._reload_entry() or previous
         if self._entry.ended:
             self._complete = True
             return self._start_stream(self._archive.open_log(self._entry)) or LogChunk(ended=self._entry)

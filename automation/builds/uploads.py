@@ -5,6 +5,7 @@ or by the bucket's lifecycle.
 """
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import IO, Final
 
 from automation.builds.revision_code import read_code, spool_to_file
@@ -59,14 +60,19 @@ class CodeArchive:
         """Return whether an archive is stored."""
         return await self._readers.run(lambda: location.key in self._store.keys(location), requester())
 
-    async def put(self, function: FunctionId, location: ObjectLocation, archive: IO[bytes]) -> None:
-        """Store an archive atomically. Storing it again resets its expiry. Raises QuotaExceeded."""
+    async def put(self, function: FunctionId, location: ObjectLocation, archive: IO[bytes]) -> bool:
+        """Store an archive atomically, and return whether it existed. Raises QuotaExceeded.
 
-        def store() -> None:
-            with self._quota.reserve(function, location.key, archive):
+        Storing it again resets its expiry.
+        """
+
+        def store() -> bool:
+            existed = location.key in self._store.keys(location)
+            with nullcontext() if existed else self._quota.reserve(function, location.key, archive):
                 self._store.put_context(location.key, archive)
+            return existed
 
-        await self._readers.run(store, requester())
+        return await self._readers.run(store, requester())
 
     async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
         """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound."""

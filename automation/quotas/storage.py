@@ -17,18 +17,31 @@ from automation.quotas.reservations import Amounts
 from automation.settings import AutomationSettings
 from components import naming
 from components.settings.tenant_quotas import MIB, Quota
+from kn_common.system import System
 
 
 class StorageQuota:
     """Measures and reserves storage. Thread-safe. Methods raise PlatformError."""
 
     def __init__(
-        self, settings: AutomationSettings, store: SourceStore, functions: FunctionList, quotas: TenantQuotas
+        self,
+        settings: AutomationSettings,
+        store: SourceStore,
+        functions: FunctionList,
+        quotas: TenantQuotas,
+        system: System,
     ) -> None:
         self._settings = settings
         self._store = store
         self._functions = functions
         self._quotas = quotas
+        self._system = system
+
+    def needs_room(self, function: FunctionId, key: str) -> bool:
+        """Return whether storing an object would add to a limited usage."""
+        location = ObjectLocation(bucket=self._settings.context_bucket, key=key)
+        is_limited = self._quotas.limit(function.owner, Quota.STORAGE) is not None
+        return is_limited and key not in self._store.keys(location)
 
     @contextlib.contextmanager
     def reserve(
@@ -40,11 +53,7 @@ class StorageQuota:
         dry_run: bool = False,
         has_ttl: bool = False,
     ) -> Iterator[None]:
-        """Reserve room for an upload or a build context, while the block stores it."""
-        location = ObjectLocation(bucket=self._settings.context_bucket, key=key)
-        if self._quotas.limit(function.owner, Quota.STORAGE) is None or key in self._store.keys(location):
-            yield
-            return
+        """Reserve room for a new upload or build context, while the block stores it."""
         size = archive.seek(0, io.SEEK_END)
         archive.seek(0)
         with self._quotas.reserve(
@@ -59,14 +68,17 @@ class StorageQuota:
 
     def read_usage(self, tenant: str) -> dict[FunctionId, Amounts]:
         """Return the objects of a tenant, or of all. An object's key takes the place of a function's name."""
-        usage = {
-            FunctionId(naming.tenant_of_context(key), key): _to_amounts(size)
-            for key, size in self._store.context_sizes(tenant).items()
-        }
-        tenant_ids = {function.stack: function.third_party_id for function in self._functions.ids(tenant)}
         bucket, root = self._settings.long_term_storage
         prefix = root + naming.revision_code_folder(naming.stack_prefix(tenant)).removesuffix("/")
-        for key, size in self._store.sizes(ObjectLocation(bucket=bucket, key=prefix)).items():
+        with self._system.executor(2, "storage-usage") as pool:
+            contexts = pool.submit(self._store.context_sizes, tenant)
+            code = pool.submit(self._store.sizes, ObjectLocation(bucket=bucket, key=prefix))
+            tenant_ids = {function.stack: function.third_party_id for function in self._functions.ids(tenant)}
+        usage = {
+            FunctionId(naming.tenant_of_context(key), key): _to_amounts(size)
+            for key, size in contexts.result().items()
+        }
+        for key, size in code.result().items():
             if tenant_id := tenant_ids.get(key.split("/")[-2]):
                 usage[FunctionId(tenant_id, key)] = _to_amounts(size)
         return usage

@@ -74,6 +74,7 @@ from automation.functions.program import (
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
 from automation.outbox.outbox import Outbox
+from automation.periodic.periodic_tasks import map_in_context
 from automation.plans import planner
 from automation.ports import (
     BuildObserver,
@@ -147,6 +148,10 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
 
         # Decide the function's next state.
         decision, approved = state_machine.decide(before, request, now), ""
+        if not is_new and _is_copy_of_result(event, deps.settings):
+            decision = Decision(
+                before, tuple(each for each in decision.commands if isinstance(each, SendReply))
+            )
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
         usage = cleanup.enter_context(_reserve_quota(before, decision.state, event, deps))
@@ -188,6 +193,15 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         assert reply is not None, "every event is answered"
         replaced = approval_policy.superseded_approval(before, state)
         return reply.with_notes([*notes, replaced.superseded_note] if replaced else notes)
+
+
+def _is_copy_of_result(duplicate: FunctionEvent, settings: AutomationSettings) -> bool:
+    """Whether a duplicate is the Broker's copy of a build result, as opposed to a retry of its monitor.
+
+    The copy is published after the result has been processed completely, so it has no work to finish.
+    """
+    is_result = isinstance(duplicate, BuildComplete | BuildFailed)
+    return is_result and settings.tenants.isolation and not duplicate.meta.is_verified_result
 
 
 def process_observation(
@@ -285,9 +299,10 @@ def _reserve_storage(
     before: FunctionState, context: PreparedContext, event: FunctionEvent, deps: Dependencies
 ) -> contextlib.AbstractContextManager[None]:
     """Reserve room for a build's context. A full quota never prevents the rebuild of a revision."""
-    if context.build.content_hash in before.content_hashes:
-        return contextlib.nullcontext()
     key, dry_run = context.build.context_key, event.meta.dry_run
+    is_rebuild = context.build.content_hash in before.content_hashes
+    if is_rebuild or not deps.storage_quota.needs_room(before.function, key):
+        return contextlib.nullcontext()
     return deps.storage_quota.reserve(
         before.function, key, context.archive, dry_run=dry_run, has_ttl=_has_ttl(event)
     )
@@ -657,8 +672,10 @@ def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> N
         except ResourceGone:
             process_observation(state.function, ServiceLost(), deps)
             raise
-    for observer in deps.observers:
-        observer.after(record.state, state, change.event)
+    with deps.system.executor(len(deps.observers), "observer") as pool:
+        map_in_context(
+            pool, lambda observer: observer.after(record.state, state, change.event), deps.observers
+        )
     spans.record_spans(deps.tracer, record.state, state, change.event, change.now)
     if deps.outbox:
         deps.outbox.schedule_recorded(record.stack, state)

@@ -63,8 +63,7 @@ def endpoints(code: CodeArchive, chunk_seconds: float) -> list[Endpoint]:
         slot = (small_slots if is_small else large_slots).hold(requester(), "archives are being uploaded")
         with slot, tempfile.TemporaryFile() as archive:
             size = await _receive_archive(request, archive, code.limit_bytes, chunk_seconds)
-            existed = await code.has(location)
-            await code.put(function_from_path(request), location, archive)
+            existed = await code.put(function_from_path(request), location, archive)
         body = {"sha256": request.path_params["sha256"], **vars(location), "size_bytes": size}
         return JSONResponse(body, status_code=200 if existed else 201)
 

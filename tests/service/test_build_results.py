@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import json
+from unittest.mock import patch
 
 import pytest
 
@@ -98,6 +99,16 @@ async def test_result_is_recorded_and_published(world, mine, diagnosis, status):
     from_broker = await post(world, result, {}, "/")
     assert from_broker.status_code == 200
     assert "was already processed" in from_broker.text
+
+
+@pytest.mark.parametrize("is_retry", [False, True])
+async def test_only_a_retry_of_the_monitor_repeats_the_update(world, mine, is_retry):
+    await post(world, result := mine.result(), mine.authentication)
+
+    with patch.object(world.engine, "up", wraps=world.engine.up) as update:
+        await (post(world, result, mine.authentication) if is_retry else post(world, result, {}, "/"))
+
+    assert update.called == is_retry
 
 
 @pytest.mark.parametrize("diagnosis", [None, Diagnosis(Reason.ERROR, "no")])
