@@ -31,6 +31,7 @@ from kn_lambda.responses import (
     HEALTHY_STREAM_SECONDS,
     MAX_UPLOAD_ATTEMPTS,
     NO_SERVER_ERRORS,
+    RETRY_NOTICE_SECONDS,
     Backoff,
     Response,
     error_from_response,
@@ -46,6 +47,8 @@ CLOUDEVENT_MEDIA_TYPE: Final = "application/cloudevents+json"
 SOURCE: Final = "kn-lambda"
 SYNC_INVOKE_TYPE: Final = "io.knative.lambda.invoke.sync"
 """Type of the event whose response comes from the function itself."""
+RECORD_ONLY: Final = {"live_status": "false"}
+"""The query for a function whose status omits what is not in its record. Older control planes ignore it."""
 _UNKNOWN_FUNCTION: Final = re.compile(r"^there is no function ([\w.-]+/[\w.-]+)")
 _EVENT_STREAM_MEDIA_TYPE: Final = "text/event-stream"
 _RESPONSE_TIMEOUT_SECONDS: Final = 60
@@ -65,7 +68,8 @@ class Service:
     def __init__(self, settings: Settings, notify: Callable[[str], None] = lambda text: None) -> None:
         """`notify` receives messages for the user. Raises CommandError."""
         self.settings = settings
-        self._notify = notify
+        self._show_notice = notify
+        self._notified_at: dict[str, float] = {}
         self._tunnel = None
         self._has_responded = False
         register_token(settings.token)
@@ -146,9 +150,18 @@ class Service:
         """Return a function's description. Raises CommandError."""
         return self.get_as(FunctionJson, function_path(name))
 
-    def find_function(self, name: str) -> FunctionJson | None:
+    def find_function(self, name: str, query: Mapping[str, str] | None = None) -> FunctionJson | None:
         """Return a function's description, or None if it is unknown. Raises CommandError."""
-        return self.find_as(FunctionJson, function_path(name))
+        response = self.request("GET", function_path(name), query=query, accept=(404,))
+        return response.parse(FunctionJson) if response.status == 200 else None
+
+    def has_revision(self, name: str) -> bool:
+        """Return whether a function is deployed. After an error, the result is False without a retry."""
+        with contextlib.suppress(CommandError):
+            path = function_path(name)
+            response = self.request("GET", path, query=RECORD_ONLY, accept=(404,), repeatable=False)
+            return bool(response.field("revision"))
+        return False
 
     def find_configuration(self, name: str) -> ConfigurationJson:
         """Return a function's configuration. It is empty if the function is unknown. Raises CommandError."""
@@ -402,6 +415,13 @@ class Service:
             return f" ({reason})"
         matches = get_close_matches(name, [other for other in names if other != name], 1, cutoff=0.8)
         return f" (did you mean {matches[0]}?)" if matches else ""
+
+    def _notify(self, text: str) -> None:
+        """Show a notice about retries, once for all requests that fail together."""
+        now = time.monotonic()
+        if text not in self._notified_at or now - self._notified_at[text] > RETRY_NOTICE_SECONDS:
+            self._notified_at[text] = now
+            self._show_notice(text)
 
     def _is_retryable(self, error: Exception) -> bool:
         """Return whether a retry may succeed. A restarting tunnel briefly refuses connections."""

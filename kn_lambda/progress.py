@@ -9,7 +9,7 @@ from typing import Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from kn_lambda import rollout
-from kn_lambda.client import Service
+from kn_lambda.client import RECORD_ONLY, Service
 from kn_lambda.output import Output, sanitize
 
 _POLL_SECONDS: Final = 0.5
@@ -58,7 +58,7 @@ class Progress:
         from automation.functions.conditions import Level, Reason
         from automation.functions.status import deployment_outcome
 
-        function = self._service.find_function(name)
+        function = self._service.find_function(name, RECORD_ONLY)
         if function is None:
             return "not found", True
         condition = deployment_outcome(function, *rollout.identify_change(self._replies[name]))

@@ -8,7 +8,7 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.api_types.rollouts import ReplayTestJson, VerdictJson
 from kn_lambda import conditions
-from kn_lambda.client import Service, function_path
+from kn_lambda.client import RECORD_ONLY, Service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
 from kn_lambda.output import Output, sanitize
@@ -59,9 +59,9 @@ def wait(
                 f"{name} is not ready yet; the deployment continues", Exit.LATE, f"describe {name} --watch"
             )
         response = (
-            service.wait_for_change(path, previous, min(30, int(remaining) + 1))
+            service.wait_for_change(path, previous, min(30, int(remaining) + 1), RECORD_ONLY)
             if previous
-            else service.request("GET", path)
+            else service.request("GET", path, query=RECORD_ONLY)
         )
         if response.status == 304:
             continue

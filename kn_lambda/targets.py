@@ -56,11 +56,12 @@ def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) 
     the user declines. `args.has_doubtful_target` then tells the command not to suggest further steps there.
     """
     output = _create_output(args)
-    for tenant_id in dict.fromkeys(name.partition("/")[0] for name in names):
+    for tenant_id, name in {name.partition("/")[0]: name for name in names}.items():
         remember_tenant(tenant_id)
         output.info(sanitize(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}"))
         doubts = list(_find_contradictions(service.settings, tenant_id))
-        if args.command in _CREATING_COMMANDS:
+        # A deployed function proves that its stage exists, which saves listing the stages.
+        if args.command in _CREATING_COMMANDS and not ("/" in name and service.has_revision(name)):
             doubts += _check_existence(service, args, tenant_id)
         if args.command == "secret import":
             doubts += _check_file_name(service, args, tenant_id)

@@ -4,6 +4,7 @@ import contextlib
 import functools
 import math
 import tempfile
+import threading
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ from automation.source.monorepos import FOLDER_FILE
 from automation.source.nodejs_project import reject_plaintext_secrets
 from components.manifests.function import WEB
 from kn_lambda import deployed_code, durable_functions, git
-from kn_lambda.client import Service, function_path
+from kn_lambda.client import RECORD_ONLY, Service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
 from kn_lambda.gitignore import FUNCIGNORE
@@ -38,6 +39,11 @@ _SOURCE_SUFFIXES: Final = (
     ".toml",
     "Dockerfile",
 )
+_SMALL_ARCHIVE_BYTES: Final = 1024 * 1024
+_PACKING: Final = threading.Lock()
+"""Packing uses `ast` and `warnings`, which are not thread-safe."""
+_LARGE_UPLOAD: Final = threading.Lock()
+"""A tenant has few slots for large uploads, and parallel ones would only share the bandwidth."""
 
 
 @dataclass(frozen=True)
@@ -76,7 +82,9 @@ def upload(
     like: str = "",
 ) -> Upload:
     """Upload a function's code. `like` is the function that `current` describes, if that is another one."""
-    with pack_code(folder, service, like or name, spec, current, output) as code:
+    with contextlib.ExitStack() as cleanup:
+        with _PACKING:
+            code = cleanup.enter_context(pack_code(folder, service, like or name, spec, current, output))
         stored = _store_archive(service, name, code, output)
     fields = {"source": {"type": "s3", "s3": stored}, **code.additions}
     return Upload(fields, code.contents.left_out, code.sources)
@@ -84,7 +92,7 @@ def upload(
 
 def find_current(service: Service, name: str) -> FunctionJson | None:
     """Return a function, or None if it is unknown or deleted. Raises CommandError."""
-    function = service.find_function(name)
+    function = service.find_function(name, RECORD_ONLY)
     return function if function and not function.get("deleted_at") else None
 
 
@@ -141,10 +149,14 @@ def _store_archive(service: Service, name: str, code: PackedCode, output: Output
         if "knative-lambda-key" not in response.headers:
             raise response.unexpected_error("the header knative-lambda-key")
         return {key: response.headers[f"knative-lambda-{key}"] for key in ("bucket", "key")}
-    stored = service.request("PUT", path, code.archive, headers={"Content-Type": "application/gzip"}).json()
+    size = code.archive.stat().st_size
+    with _LARGE_UPLOAD if size > _SMALL_ARCHIVE_BYTES else contextlib.nullcontext():
+        stored = service.request(
+            "PUT", path, code.archive, headers={"Content-Type": "application/gzip"}
+        ).json()
     linked = f", including {summarize_names(code.contents.linked)}" if code.contents.linked else ""
     count = "1 file" if code.file_count == 1 else f"{code.file_count} files"
-    output.info(f"uploaded {count}, {math.ceil(code.archive.stat().st_size / 1024)} KiB{linked}")
+    output.info(f"uploaded {count}, {math.ceil(size / 1024)} KiB{linked}")
     return {key: stored[key] for key in ("bucket", "key")}
 
 

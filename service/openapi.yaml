@@ -478,6 +478,7 @@ paths:
       parameters:
       - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: 'Maximum time to wait for a change, in seconds.'}}
       - {name: cold_starts, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false', description: Whether to include `cold_starts`. The ETag ignores it.}}
+      - {name: live_status, in: query, schema: {type: string, enum: ['true', 'false'], default: 'true', description: 'Whether `status` covers failed invocations, pending callbacks, the backlog and the Triggers. Without them, the request is faster.'}}
       - {name: If-None-Match, in: header, schema: {type: string}}
     post:
       operationId: callFunction

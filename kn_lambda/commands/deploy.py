@@ -126,8 +126,7 @@ def print_ready(
     """Report that a function is ready, how to invoke it, and which runs wait on old revisions."""
     sample = shlex.quote(f"@{event}") if (event := folder / "event.json").is_file() else "'{}'"
     rollout.report(name, function, output, time.monotonic() - began, sample)
-    if function["revision"] and function["revision"] > 1:
-        print_waiting_runs(service, name, function["revision"], output)
+    print_waiting_runs(service, name, function, output)
 
 
 def build_event_data(args: Namespace, service: Service, output: Output) -> tuple[str, dict[str, Any]]:

@@ -2,11 +2,15 @@
 
 A release is no transaction. It checks every function, submits those that pass, and only then waits, so that
 they build in parallel. From then on, one function's failure does not affect the others.
+
+The checks run in parallel, and their results are reported in the order of the functions. Submissions are
+sequential, because their order decides which function a quota or an event cycle rejects.
 """
 
 import contextlib
 import re
 import secrets
+import threading
 import time
 from argparse import Namespace
 from collections import defaultdict
@@ -15,9 +19,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
+from automation.functions.status import deployment_outcome
 from components import stages
-from kn_lambda import git
+from kn_lambda import git, parallel
 from kn_lambda.client import Service
 from kn_lambda.commands import deploy
 from kn_lambda.commands.missing_secrets import describe_missing_value
@@ -52,6 +58,9 @@ class Member:
     name: str = ""
     data: dict[str, Any] = field(default_factory=dict)
     prepared: deploy.PreparedDeployment | None = None
+    current: FunctionJson | None = None
+    """The function before the release."""
+    missing_secrets: list[str] = field(default_factory=list)
     overwrite_warning: str = ""
     result: str = ""
     """The reply's status, until the final result is known. Empty until it is checked or submitted."""
@@ -64,6 +73,10 @@ class Member:
     def label(self) -> str:
         """What the user knows the function by: its entry in function.yaml, or else its folder."""
         return str(self.args.name or self.args.folder)
+
+    def set_urls(self, function: FunctionJson) -> None:
+        """Take the addresses from the function's description."""
+        self.url, self.public_url = function.get("url") or "", function.get("public_url") or ""
 
 
 @dataclass
@@ -98,6 +111,8 @@ class Release:
         self._started_at = time.monotonic()
         self._errors = defaultdict[tuple[str, str], list[Member]](list)
         """The functions with each error and hint that is not printed yet."""
+        self._cluster_access = threading.Lock()
+        """The check of secrets may run a credential plugin, which may ask the user to log in."""
 
     def deploy(self, *, requires_all: bool) -> int:
         """Deploy the functions, and return the exit status of the first failure.
@@ -146,13 +161,15 @@ class Release:
     def _prepare(self) -> None:
         """Check the settings and upload the code of each function, and add the release to its event."""
         missing, messages = defaultdict[tuple[str, str], list[Member]](list), defaultdict(list)
-        for member in self._select(""):
-            output = _CollectingOutput()
-            with self._isolate_errors(member):
-                for key in self._prepare_member(member, output):
+        checks = [(member, _CollectingOutput()) for member in self._select("")]
+        with parallel.start_all(lambda check: self._prepare_member(*check), checks) as futures:
+            for (member, output), future in zip(checks, futures, strict=True):
+                with self._isolate_errors(member):
+                    future.result()
+                for key in member.missing_secrets:
                     missing[member.name.partition("/")[0], key].append(member)
-            for message in output.messages:
-                messages[message].append(member.label)
+                for message in output.messages:
+                    messages[message].append(member.label)
         for (is_warning, text), labels in messages.items():
             if is_warning:
                 self._output.warn(text)
@@ -165,19 +182,17 @@ class Release:
         for each in prepared:
             each.data["release"] = {"id": self._id, **commit}
 
-    def _prepare_member(self, member: Member, output: Output) -> list[str]:
-        """Return the names of a function's secrets that have no value."""
+    def _prepare_member(self, member: Member, output: Output) -> None:
         service, name = self._service, member.name
-        current = find_current(service, name)
+        member.current = current = find_current(service, name)
         if member.was_found and current and (manager := current.get("managed_by")):
             member.result = _MANAGED
             output.info(f"skipped, because {sanitize(manager)} manages it")
-            return []
-        missing = deploy.resolve_settings(member.args, service, name, member.data, output)
+            return
+        with self._cluster_access:
+            member.missing_secrets = deploy.resolve_settings(member.args, service, name, member.data, output)
         member.overwrite_warning = describe_overwrite(current, member.args, name)
-        with self._isolate_errors(member):
-            member.prepared = deploy.add_code(member.args, service, name, member.data, current, output)
-        return missing
+        member.prepared = deploy.add_code(member.args, service, name, member.data, current, output)
 
     def _report_missing_value(self, key: str, members: list[Member]) -> None:
         """As for one function, a dry run only warns."""
@@ -191,17 +206,21 @@ class Release:
 
     def _plan(self, *, skips_unchanged: bool) -> None:
         """Ask the control plane what would change. Git does not know about settings and rollbacks."""
-        for member in self._members:
-            if member.prepared is None:
-                continue
-            with self._isolate_errors(member):
-                plan = member.prepared.send(self._service, Namespace(**{**vars(member.args), "plan": True}))
-                if member.exit:
-                    continue
-                if skips_unchanged and not _has_changes(plan):
-                    member.reply, member.result = plan["reply"], _UNCHANGED
-                elif self._args.plan:
-                    member.reply, member.result = plan, plan["status"]
+        prepared = [member for member in self._members if member.prepared]
+        with parallel.start_all(self._request_plan, prepared) as futures:
+            for member, future in zip(prepared, futures, strict=True):
+                with self._isolate_errors(member):
+                    plan = future.result()
+                    if member.exit:
+                        continue
+                    if skips_unchanged and not _has_changes(plan):
+                        member.reply, member.result = plan["reply"], _UNCHANGED
+                    elif self._args.plan:
+                        member.reply, member.result = plan, plan["status"]
+
+    def _request_plan(self, member: Member) -> ReplyJson:
+        assert member.prepared is not None
+        return member.prepared.send(self._service, Namespace(**{**vars(member.args), "plan": True}))
 
     def _print_plans(self) -> None:
         planned = self._select("planned")
@@ -260,6 +279,10 @@ class Release:
     def _wait(self, *, is_brief: bool) -> None:
         """Wait for the functions. A broken one counts as failed even if it is unchanged, so that CI fails."""
         replies = {member.name: member.reply for member in self._members if member.reply and not member.exit}
+        for member in self._select(_UNCHANGED):
+            if member.current and _is_ready(member.current, replies[member.name]):
+                member.set_urls(member.current)
+                del replies[member.name]
         progress = Progress(self._service, replies, self._args)
         progress.show(self._output)
         for member in (member for member in self._members if member.name in replies):
@@ -275,15 +298,15 @@ class Release:
         except CommandError as error:
             error.message += remedy_for_missing(error.message, member.prepared.excluded)
             raise
-        member.url, member.public_url = function.get("url") or "", function.get("public_url") or ""
+        member.set_urls(function)
         if member.result == _UNCHANGED:
             return
         member.result, rollout = _READY, function["rollout"]
         is_complete = not (rollout and rollout["percent"] < 100) and not function.get("address_problem")
         if not (is_brief and is_complete):
             deploy.print_ready(service, name, function, Path(member.args.folder), self._started_at, output)
-        elif (revision := function["revision"] or 0) > 1:
-            print_waiting_runs(service, name, revision, output)
+        else:
+            print_waiting_runs(service, name, function, output)
 
     def _select(self, result: str) -> list[Member]:
         return [member for member in self._members if member.result == result]
@@ -324,6 +347,12 @@ class Release:
         ]
         text = table(*add_stage_column(("NAME", "RESULT", "URL"), rows, "NAME"))
         self._output.result(data, text, [member.name for member in listed if member.name])
+
+
+def _is_ready(function: FunctionJson, reply: ReplyJson) -> bool:
+    """Return whether a description from before a reply shows that the reply's revision is rolled out."""
+    revision = reply.get("revision")
+    return revision == function["revision"] and deployment_outcome(function, revision) is None
 
 
 def _has_changes(plan: ReplyJson) -> bool:

@@ -8,6 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
+from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import PlanJson
 from kn_common.ports import reserve_port
 from kn_lambda.client import Service, connect_service, function_path
@@ -127,8 +128,11 @@ def suggest_check(plan: PlanJson, args: Namespace, name: str, output: Output) ->
         output.info(f"  to check which waiting runs are compatible with this code: {command}")
 
 
-def print_waiting_runs(service: Service, name: str, revision: int, output: Output) -> None:
+def print_waiting_runs(service: Service, name: str, function: FunctionJson, output: Output) -> None:
     """Print the number of runs that are waiting on earlier revisions, if any."""
+    if not any("durable" in earlier["configuration"] for earlier in function["revisions"][1:]):
+        return  # A revision is retained for as long as runs wait on it.
+    revision = function["revision"] or 0
     revisions = service.find(_path(name), 503).get("revisions", {})
     if count := sum(runs for number, runs in revisions.items() if int(number) < revision):
         output.info(_format_waiting(count))

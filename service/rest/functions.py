@@ -25,6 +25,7 @@ from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import OBJECT_NAME, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
+from automation.functions.status import status_of
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.runs.invocation_history import InvocationHistory
 from automation.status.backlogs import Backlogs
@@ -60,6 +61,7 @@ _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
 _GET_PARAMETERS: Final = {
     "wait": parameters.integer_range(MAX_WAIT_SECONDS, minimum=0),
     "cold_starts": parameters.BOOLEAN,
+    "live_status": parameters.BOOLEAN,
 }
 
 Describe = Callable[[FunctionId], Awaitable[FunctionJson | None]]
@@ -109,7 +111,7 @@ def endpoints(
             summary := await load_cold_starts(service, history, function_from_path(request))
         ):
             description = {**description, "cold_starts": summary}
-        return await with_status(request, description)
+        return await with_status(request, description, is_live=values.get("live_status") != "false")
 
     async def drift(request: Request) -> Response:
         return await with_status(request, await require_function(function_from_path(request), check_drift))
@@ -131,9 +133,10 @@ def endpoints(
         description = await require_function(function_from_path(request), live_status.describe)
         return JSONResponse(await get_replay_test(service, history, request, description))
 
-    async def with_status(request: Request, description: FunctionJson) -> Response:
+    async def with_status(request: Request, description: FunctionJson, *, is_live: bool = True) -> Response:
         access = service.data_access(request)
-        visible, status = await access.description(description), await access.status(description)
+        visible = await access.description(description)
+        status = await access.status(description) if is_live else status_of(visible)
         body: FunctionJson = {**visible, "status": status.as_json()}
         return JSONResponse(body, headers={"etag": _etag(description)})
 

@@ -47,6 +47,7 @@ def server(listening, home, clock, monkeypatch):
     listening.seen, listening.answers, listening.handler = [], [], lambda request: None
     # Scripts hold only a command's own requests. test_targets.py covers the lookups that precede them.
     monkeypatch.setattr(targets, "_look_up", lambda *arguments, **query: {})
+    monkeypatch.setattr(client.Service, "has_revision", lambda service, name: False)
     monkeypatch.setenv("KN_LAMBDA_SERVER", listening.url)
     monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
     return listening

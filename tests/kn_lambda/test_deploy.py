@@ -307,7 +307,7 @@ def test_interrupt_says_deployment_continues(deploy, clock):
 
 
 @pytest.fixture
-def steps(server):
+def steps(monkeypatch, server):
     """Records what was sent and what became ready. A function's name selects its response."""
     steps = []
     plan = {"plan_id": "plan-1", "changes": [], "reply": {"status": "skipped", "message": "the same"}}
@@ -316,10 +316,7 @@ def steps(server):
         if request.method == "HEAD":
             return STORED
         if request.method == "GET":
-            name = request.target.split("/")[3]
-            if request.target.endswith("/waiting-runs"):  # asked for once a later revision is ready
-                steps.append(f"ready:{name}")
-                return NEW
+            name = request.target.partition("?")[0].split("/")[3]
             return function_response({"broken": ABORTED, "first": after_ready(FIRST, 50)}.get(name, SECOND))
         if (name := request.json()["data"]["metadata"]["name"]) == "refused":
             return json_response(413)
@@ -329,13 +326,18 @@ def steps(server):
         steps.append(f"sent:{name}")
         return reply("parked", **plan, gates=["cost"]) if name == "gated" else reply("started")
 
+    def record_ready(service, name, *_):
+        steps.append(f"ready:{name.partition('/')[2]}")
+
+    for module in ("deploy", "deploy_release"):
+        monkeypatch.setattr(f"kn_lambda.commands.{module}.print_waiting_runs", record_ready)
     server.handler = handle
     return steps
 
 
 @cases(
     ("apps/new apps/same", Exit.DONE, "sent:new sent:same ready:new ready:same", "ready ready"),
-    ("first apps/new", Exit.DONE, "sent:first sent:new ready:new", "ready ready"),
+    ("first apps/new", Exit.DONE, "sent:first sent:new ready:first ready:new", "ready ready"),
     ("apps/new ./apps/new/", Exit.DONE, "sent:new ready:new", "ready"),
     ("apps/new apps/same --no-wait", Exit.DONE, "sent:new sent:same", "started started"),
     ("apps --changed", Exit.DONE, "sent:new ready:new", "ready unchanged"),

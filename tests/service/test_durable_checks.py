@@ -112,7 +112,8 @@ async def test_deploy_reports_runs_on_earlier_revisions(shop, capsys):
 
     service = Service(resolve_settings({}, os.environ, Path()))
     for revision in (1, 2):
-        await asyncio.to_thread(print_waiting_runs, service, "acme/f", revision, Output())
+        function = {"revision": revision, "revisions": [{"configuration": {"durable": {}}}] * revision}
+        await asyncio.to_thread(print_waiting_runs, service, "acme/f", function, Output())
 
     assert capsys.readouterr().err == (
         "1 run is waiting on an earlier revision and will finish there\n"
