@@ -66,8 +66,8 @@ async def measure_reads(environment: Environment) -> Measured:
         assert page["functions"][0]["failed_calls"], "the past failures are missing"
 
     async def read_logs() -> None:
-        text = await environment.get(f"/functions/{TENANT}/f0/logs?tail=100")
-        assert text.count("handling") >= 50, "the past log lines are missing"
+        text = await environment.get(f"/functions/{TENANT}/f0/logs")
+        assert text.count("handling") >= 490, "the past log lines are missing"
 
     page = f"/console/functions/{TENANT}/f0"
     return {
