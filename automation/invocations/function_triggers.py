@@ -50,6 +50,10 @@ class FunctionTriggers:
             self.unreachable.add(function)
         return problem
 
+    def are_known_ready(self, names: Iterable[str]) -> bool:
+        """Return whether the cached checks of these Triggers pass without a request."""
+        return all(self._was_ready(name, TRIGGER_CACHE_SECONDS) for name in names)
+
     def require_ready(self, function: FunctionId) -> None:
         """Raise DependencyUnavailable while a function's events must not be sent."""
         if problem := self.check_delivery_cached(function):
