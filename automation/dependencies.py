@@ -38,7 +38,7 @@ from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import BucketLogStore, CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import EventSink
+from automation.outbox.sinks import AsyncEventSink
 from automation.periodic.task_leases import TaskCursor
 from automation.plans.approval_gate_tracker import ApprovalGates
 from automation.plans.pending_plan_index import PendingPlanIndex
@@ -118,7 +118,7 @@ class Dependencies:
     subscriptions: SubscriptionSource
     """The `spec.on` subscriptions of functions."""
     functions: FunctionClient
-    broker: EventSink
+    broker: AsyncEventSink
     token_storage: TokenStorage
     secret_storage: SecretStorage
     resources: Resources = field(default_factory=Resources)

@@ -8,6 +8,9 @@ type.
 Responses that contain events returned by a handler also arrive here, and their events are published to the
 Broker. If the caller waited for the response, those events are delivered directly from here.
 
+Events are sent from the event loop, because a thread and a blocking client would take a third of an event's
+CPU time. Threads only read Triggers, store dead letters and encode large events.
+
 An event without subscribers costs 0.2 ms of CPU time, or 1.5 ms if 500 functions filter on more than its
 type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 """
@@ -16,13 +19,14 @@ import contextlib
 import difflib
 import json
 import logging
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation.concurrency import large_payloads
+from automation.concurrency.async_slots import AsyncSlots
 from automation.concurrency.requesters import requester
-from automation.concurrency.threads import BoundedExecutor
+from automation.concurrency.threads import BoundedExecutor, FairSemaphore
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_rules
@@ -47,8 +51,9 @@ from automation.invocations.start_events import TraceContext, start_events
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.outbox.cloudevents import Message, structured
-from automation.outbox.sinks import EventRejected, EventSink
+from automation.outbox.sinks import AsyncEventSink, EventRejected
 from automation.periodic.periodic_tasks import ShouldStop
+from components import naming
 from components.stages import owner_of
 from kn_common.system import REAL, System
 
@@ -63,6 +68,7 @@ MAX_CONCURRENT_DELIVERIES: Final = 8
 """Maximum number of one tenant's events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256
 """Maximum number of its events being forwarded or queued. The Broker redelivers further ones."""
+_DELIVERIES: Final = "events are being delivered to functions"
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -87,7 +93,7 @@ class CustomEventRouter:
         subscribers: Subscribers,
         senders: EventSenders,
         delayed: DelayedEvents,
-        broker: EventSink,
+        broker: AsyncEventSink,
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
         dead_letters: DeadLetterSink | None = None,
@@ -103,12 +109,9 @@ class CustomEventRouter:
         self._watcher = watcher
         self._triggers = triggers
         self._dead_letters = dead_letters
-        self._deliveries = BoundedExecutor(
-            MAX_CONCURRENT_DELIVERIES,
-            MAX_QUEUED_DELIVERIES,
-            "events are being delivered to functions",
-            system,
-        )
+        self._accepted = FairSemaphore[None](MAX_QUEUED_DELIVERIES, system)
+        self._slots = AsyncSlots(MAX_CONCURRENT_DELIVERIES, system)
+        self._threads = BoundedExecutor(MAX_CONCURRENT_DELIVERIES, MAX_QUEUED_DELIVERIES, _DELIVERIES, system)
 
     def may_have_subscribers(self, event_type: str, *, holds_events: bool) -> bool:
         """Return whether an event may have subscribers and must be read. Raises DependencyUnavailable."""
@@ -183,9 +186,7 @@ class CustomEventRouter:
         functions = [function for function in subscribers if function not in stopped]
         async with self._admit_returned_events(event, trace) as returned:
             if functions or returned:
-                await self._deliveries.run(
-                    lambda: self._fan_out(event, functions, returned, trace), requester()
-                )
+                await self._fan_out(event, functions, returned, trace)
         if stopped:  # The other subscribers have their events. The sender dead-letters this one.
             raise LoopStopped(stopped)
         return functions
@@ -250,7 +251,9 @@ class CustomEventRouter:
     def _publish_or_dead_letter(self, message: Message) -> None:
         """Publish an event that nobody waits for. One that is invalid must not hold up those behind it."""
         try:
-            self._publish(message)
+            self._triggers.require_subscriptions()
+            with _translate_rejection():
+                self._broker.send(message)
         except InvalidEvent as error:
             _LOG.warning("a delayed event was rejected", extra={"kl_error": error.message})
             if self._dead_letters:
@@ -267,36 +270,62 @@ class CustomEventRouter:
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
         message = structured({**attributes, "data": event.payload}, has_sender=not meta.is_from_broker)
-        await self._deliveries.run(lambda: self._publish(message), requester())
+        await self._publish(message)
 
     async def publish_checked(self, event: CheckedEvent) -> None:
         """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
         headers = dict(event.headers)
         content_type = headers.pop("content-type", _JSON)
         message = Message(body=event.body, content_type=content_type, headers=headers, has_sender=True)
-        await self._deliveries.run(lambda: self._publish(message), requester())
+        await self._publish(message)
 
-    def _publish(self, message: Message) -> None:
-        self._triggers.require_subscriptions()
-        self._send([message])
+    async def _publish(self, message: Message) -> None:
+        async with self._hold_slot():
+            await self._require_subscriptions()
+            await self._send(message)
+
+    @contextlib.asynccontextmanager
+    async def _hold_slot(self) -> AsyncIterator[None]:
+        """Wait for the current tenant's turn. Raises Saturated."""
+        with self._accepted.hold(tenant := requester(), _DELIVERIES):
+            async with self._slots.hold(tenant):
+                yield
+
+    async def _require_subscriptions(self) -> None:
+        if not self._triggers.are_known_ready([naming.CUSTOM_EVENTS_TRIGGER]):
+            await self._threads.call(self._triggers.require_subscriptions)
 
     def close(self) -> None:
         """Stop accepting events."""
         self._watcher.close()
         self._senders.close()
         self._delayed.close()
-        self._deliveries.close()
+        self._threads.close()
 
-    def _fan_out(
+    async def _fan_out(
         self, event: HttpEvent, functions: list[FunctionId], returned: Sequence[Message], trace: TraceContext
     ) -> None:
-        """Send an event to all subscribers or to none, so that a redelivery causes no duplicates.
+        """Send an event to all subscribers or to none, so that a redelivery causes no duplicates."""
+        async with self._hold_slot():
+            if returned:
+                await self._require_subscriptions()
+            if not self._triggers.are_known_ready(function.name for function in functions):
+                functions = await self._threads.call(self._select_reachable, event, functions, trace)
+            for message in returned:
+                await self._send(message)
+            encode_next = start_events(event, functions, trace).__next__
+            is_large = len(event.body) > large_payloads.SHORT_BYTES
+            for _ in functions:
+                await self._send(await self._threads.call(encode_next) if is_large else encode_next())
+
+    def _select_reachable(
+        self, event: HttpEvent, functions: list[FunctionId], trace: TraceContext
+    ) -> list[FunctionId]:
+        """Return the subscribers that can get an event now. Raises DependencyUnavailable if it must wait.
 
         A subscriber that has long been unreachable does not block the others. Its event becomes a dead
         letter.
         """
-        if returned:
-            self._triggers.require_subscriptions()
         blocked = {
             subscriber: problem
             for subscriber in functions
@@ -312,10 +341,7 @@ class CustomEventRouter:
             except EventRejected as error:
                 message = f"{problem.why}; the event could not be stored either: {error}"
                 raise DependencyUnavailable(message) from error
-        self._send(returned)
-        self._send(
-            start_events(event, [function for function in functions if function not in blocked], trace)
-        )
+        return [function for function in functions if function not in blocked]
 
     def _dead_letter(self, message: Message, reason: str) -> None:
         assert self._dead_letters is not None
@@ -323,12 +349,17 @@ class CustomEventRouter:
         headers = {"content-type": message.content_type, **message.headers}
         self._dead_letters.store(*add_failure_attributes(headers, message.body, error_attributes))
 
-    def _send(self, messages: Iterable[Message]) -> None:
-        for message in messages:
-            try:
-                self._broker.send(message)
-            except EventRejected as error:
-                raise InvalidEvent(f"the Broker rejected the event: {error}") from error
+    async def _send(self, message: Message) -> None:
+        with _translate_rejection():
+            await self._broker.send_async(message)
+
+
+@contextlib.contextmanager
+def _translate_rejection() -> Iterator[None]:
+    try:
+        yield
+    except EventRejected as error:
+        raise InvalidEvent(f"the Broker rejected the event: {error}") from error
 
 
 def unsubscribed_type_error(event_type: str, subscribed_types: Iterable[str] = ()) -> InvalidEvent:

@@ -105,6 +105,13 @@ class EventSink(Protocol):
         """Close all connections."""
 
 
+class AsyncEventSink(EventSink, Protocol):
+    """A sink that coroutines can use without a thread."""
+
+    async def send_async(self, message: Message) -> None:
+        """Like `send`. Call it from one event loop only."""
+
+
 @dataclass(frozen=True)
 class GuardedSink:
     """A sink with its circuit breaker."""

@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from automation.concurrency.async_slots import AsyncSlots
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import FairSemaphore
 from automation.errors import DependencyUnavailable, DeployFailed, OutOfOrder, PlatformError, Saturated
@@ -93,7 +94,7 @@ class EventQueues:
         self._tracer = tracer
         self._limit = limit
         self._threads = threads
-        self._worker_slots = FairSemaphore[asyncio.Future[None]](threads, system)
+        self._worker_slots = AsyncSlots(threads, system)
         self._pool = system.executor(self._worker_slots.capacity, "function")
         self._queue_slots = FairSemaphore[None](limit, system)
         self._duplicate_slots = FairSemaphore[None](_DUPLICATES_PER_SLOT * limit, system)
@@ -186,15 +187,8 @@ class EventQueues:
     async def _drain(self, function: FunctionId, queue: deque[_QueuedEvent]) -> None:
         try:
             while queue:
-                tenant, slot_granted = queue[0].tenant, asyncio.get_running_loop().create_future()
-                if not self._worker_slots.acquire_or_wait(tenant, slot_granted):
-                    await slot_granted
-                try:
+                async with self._worker_slots.hold(queue[0].tenant):
                     await self._process(_pop_next(queue), queue)
-                finally:
-                    for _, waiter in self._worker_slots.release(tenant):
-                        if not waiter.done():  # otherwise the control plane is shutting down
-                            waiter.set_result(None)
         finally:
             del self._queues[function]
 

@@ -108,7 +108,8 @@ class ErrorMiddleware:
         if not scope.get("untimed"):
             self._metrics.request_seconds.labels(*labels).observe(seconds)
         level = level_of(status, method=method, is_minor=scope.get("minor", False))
-        logger.log(level, "request completed", extra=exchange.summary(status, seconds))
+        if logger.isEnabledFor(level):
+            logger.log(level, "request completed", extra=exchange.summary(status, seconds))
 
 
 def create_application(

@@ -1,5 +1,6 @@
 """Inspectable in-memory fakes of external systems."""
 
+import asyncio
 import copy
 import datetime
 import functools
@@ -46,6 +47,9 @@ class Broker(Fake):
             raise self.error
         attributes = {name.removeprefix("ce-"): value for name, value in message.headers.items()}
         self.sent.append({**attributes, "data": message.body} if attributes else json.loads(message.body))
+
+    async def send_async(self, message):
+        await asyncio.to_thread(self.send, message)  # A test may replace `send` with one that blocks.
 
 
 class Functions(Fake):

@@ -1,7 +1,9 @@
 """Posts events to the Broker and reports to the scheduler, over keep-alive connections."""
 
+import contextlib
 import threading
 import time
+from collections.abc import Iterator, Mapping
 from http import HTTPStatus
 from typing import Final
 
@@ -9,6 +11,7 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.adapters.http.failures import describe_connection_error, describe_response
+from automation.consumer.http_client import HttpClient
 from automation.errors import BacklogFull, DependencyUnavailable
 from automation.invocations import scheduler_results
 from automation.invocations.invoker import MAX_CONCURRENT_PUBLISHES
@@ -42,10 +45,7 @@ class HttpSink:
         self._seconds = seconds
 
     def send(self, message: Message) -> None:
-        headers = {"Content-Type": message.content_type, "User-Agent": "knative-lambda-builder"}
-        headers |= message.headers
-        if not message.has_sender:
-            headers[ACCEPTED_HEADER] = "true"
+        headers = _build_headers(message)
         try:
             response = self._connections.urlopen(
                 "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
@@ -54,22 +54,14 @@ class HttpSink:
             raise DependencyUnavailable(
                 f"the event sink did not respond: {describe_connection_error(error)}"
             ) from error
-        if response.status < 300:
-            return
-        if response.status == HTTPStatus.TOO_MANY_REQUESTS and message.has_sender:
-            seconds = response.headers.get("retry-after", "")
-            raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
-        detail = describe_response(response.status, response.data)
-        if response.status in _REJECTION_STATUSES:
-            raise EventRejected(detail)
-        raise DependencyUnavailable(f"the event sink did not accept the event: {detail}")
+        _check_response(message, response.status, response.headers, response.data)
 
     def close(self) -> None:
         self._connections.close()
 
 
 class FailFastSink(HttpSink):
-    """A sink for senders that wait for the result. Thread-safe.
+    """An AsyncEventSink for senders that wait for the result. `send` is thread-safe.
 
     During an outage, one request at a time tries the sink, and the others fail immediately. Otherwise each
     would wait for its own timeout, after waiting for a thread behind the timeouts of others.
@@ -80,30 +72,65 @@ class FailFastSink(HttpSink):
         self._outage = ""
         """The error of the latest request, if it was slow to fail."""
         self._probe = threading.Lock()
+        self._url, self._client = url, HttpClient()
 
     def send(self, message: Message) -> None:
-        if not (outage := self._outage):
-            self._send_and_observe(message)
-        elif self._probe.acquire(blocking=False):
-            try:
-                self._send_and_observe(message)
-            finally:
-                self._probe.release()
-        else:
-            raise DependencyUnavailable(outage)
+        with self._fail_fast():
+            super().send(message)
 
-    def _send_and_observe(self, message: Message) -> None:
+    async def send_async(self, message: Message) -> None:
+        with self._fail_fast():
+            response = await self._client.request(
+                "POST", self._url, _build_headers(message), message.body, self._seconds
+            )
+            if not response.status:
+                raise DependencyUnavailable(f"the event sink did not respond: {response.body.decode()}")
+            _check_response(message, *response)
+
+    def close(self) -> None:
+        super().close()
+        self._client.close()
+
+    @contextlib.contextmanager
+    def _fail_fast(self) -> Iterator[None]:
+        """Reject a request during an outage unless it is the probe, and observe its result."""
+        if (known_outage := self._outage) and not self._probe.acquire(blocking=False):
+            raise DependencyUnavailable(known_outage)
         started_at, outage = time.monotonic(), ""
         try:
-            super().send(message)
+            yield
         except DependencyUnavailable as error:
             outage = error.message if time.monotonic() - started_at >= _SLOW_FAILURE_SECONDS else ""
             raise
         finally:
             self._outage = outage
+            if known_outage:
+                self._probe.release()
 
 
-def create_trigger_sink(settings: AutomationSettings) -> HttpSink:
+def _build_headers(message: Message) -> dict[str, str]:
+    headers = {
+        "Content-Type": message.content_type,
+        "User-Agent": "knative-lambda-builder",
+        **message.headers,
+    }
+    return headers if message.has_sender else {**headers, ACCEPTED_HEADER: "true"}
+
+
+def _check_response(message: Message, status: int, headers: Mapping[str, str], body: bytes) -> None:
+    """Raise the errors of `EventSink.send`."""
+    if status < 300:
+        return
+    if status == HTTPStatus.TOO_MANY_REQUESTS and message.has_sender:
+        seconds = headers.get("retry-after", "")
+        raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
+    detail = describe_response(status, body)
+    if status in _REJECTION_STATUSES:
+        raise EventRejected(detail)
+    raise DependencyUnavailable(f"the event sink did not accept the event: {detail}")
+
+
+def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
     """Return a Broker sink for events that invoke functions."""
     return FailFastSink(
         settings.delivery.broker_uri, BROKER_TIMEOUT_SECONDS, connections=MAX_CONCURRENT_PUBLISHES

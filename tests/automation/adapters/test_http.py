@@ -4,6 +4,7 @@ import contextlib
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -16,7 +17,7 @@ from automation.adapters.http.event_sinks import FailFastSink, HttpSink
 from automation.adapters.http.function_client import HttpFunctions
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.adapters.http.proxy import proxied_pool
-from automation.errors import DependencyUnavailable
+from automation.errors import BacklogFull, DependencyUnavailable
 from automation.invocations.responses import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.invocations.web_requests import WebRequest
 from automation.outbox.cloudevents import Message
@@ -111,6 +112,26 @@ def test_sink_error_has_the_message_without_its_json(server, closed):
     server.answers = [Response(503, {"error": "RabbitMQ is away", "error_type": "system_error"})]
     with pytest.raises(DependencyUnavailable, match=r"did not accept the event: 503 RabbitMQ is away$"):
         closed(HttpSink(server.url, 5)).send(MESSAGE)
+
+
+@pytest.mark.parametrize(
+    ("status", "has_sender", "error"),
+    [(400, True, EventRejected), (429, True, BacklogFull), (429, False, DependencyUnavailable)],
+)
+async def test_async_send_reports_the_response(status, has_sender, error, server):
+    server.answers, message = [Response(202), Response(status)], replace(MESSAGE, has_sender=has_sender)
+    with contextlib.closing(FailFastSink(server.url, 60, 2)) as sink:
+        await sink.send_async(message)
+        with pytest.raises(error):
+            await sink.send_async(message)
+
+
+async def test_async_send_without_a_response_is_an_error(nobody):
+    with (
+        contextlib.closing(FailFastSink(nobody, 60, 2)) as sink,
+        pytest.raises(DependencyUnavailable, match="did not respond"),
+    ):
+        await sink.send_async(MESSAGE)
 
 
 @pytest.mark.virtual_clock
