@@ -206,7 +206,7 @@ class HttpClient:
         """Close the idle connections."""
         if self._cleanup:
             self._cleanup.cancel()
-        self._close_idle(0)
+            self._close_idle(0)
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
         async with asyncio.timeout(seconds):
