@@ -29,9 +29,8 @@ def _assemble_for_deployments(deps: Dependencies) -> Automation:
 
 
 if __name__ == "__main__":
-    skipped_seconds = Path(
-        os.environ["SKIPPED_SECONDS_FILE"]
-    )  # Its size is the value, to be read atomically.
+    # The value is the file's size, which changes atomically.
+    skipped_seconds = Path(os.environ["SKIPPED_SECONDS_FILE"])
     with (
         patch.object(assembly, "assemble", _assemble_for_deployments),
         patch.object(REAL, "monotonic", lambda: time.monotonic() + skipped_seconds.stat().st_size),

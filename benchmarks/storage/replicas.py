@@ -24,7 +24,6 @@ from automation.periodic.periodic_tasks import PeriodicTask
 from automation.runs import failure_recorder
 from benchmarks.storage.environment import Environment
 from benchmarks.storage.pods import Pods
-from benchmarks.storage.s3_server import Trace
 from kn_common.state_storage.s3 import S3Backend
 from kn_common.system import REAL
 from tests.automation.memory_stores import MemoryScanCursor
@@ -124,10 +123,11 @@ class Replicas:
 
     async def _run(self, task: str, work: Callable[..., int | Awaitable[int]], *arguments: object) -> int:
         async with self._clock.running:
-            trace = self._environment.s3.trace = Trace()
             result = work(*arguments)
             count = await result if inspect.isawaitable(result) else result
-            self.requests[task].update(request.verb for request in trace.requests)
+            requests = self._environment.s3.trace.requests
+            while requests:  # A request between two runs counts for the later one.
+                self.requests[task][requests.pop().verb] += 1
             return count
 
 
