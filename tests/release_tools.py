@@ -21,7 +21,7 @@ def _prepare_api_server() -> None:
 
 
 def _prepare_node() -> None:
-    for part in (control_plane, flux, node, policies):
+    for part in (control_plane, node, policies):
         part.prepare(Layout.from_environment())
 
 
