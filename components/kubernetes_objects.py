@@ -11,6 +11,7 @@ from components.declarations import (
     kubernetes_resource,  # noqa: F401 - programs of others import it here
 )
 from components.immutable_fields import immutability
+from components.manifests.canonical_form import canonicalize
 from components.manifests.metadata import Manifest
 from components.sdk_resources import create_resource
 
@@ -47,7 +48,7 @@ class BaseComponent(pulumi.ComponentResource):
         """Create a Kubernetes object that waits for the resources in `after`."""
         bound = pulumi.ResourceHookBinding(**hooks) if hooks else None  # type: ignore[arg-type]
         opts = pulumi.ResourceOptions(parent=self, depends_on=after, hooks=bound)
-        return kubernetes_object(self._prefix + part, manifest, opts)
+        return kubernetes_object(self._prefix + part, canonicalize(manifest), opts)
 
     def _add_all(self, parts: Mapping[str, Manifest], after: Any = None) -> list[pulumi.CustomResource]:
         return [self._add(part, manifest, after) for part, manifest in parts.items()]

@@ -10,6 +10,7 @@ from components.manifests.invocation_history import HistorySettings, parse_masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
 from components.settings import function_connections, function_roles, values
 from components.settings.fields import SECRET, Group, setting
+from kn_common.quantities import canonical
 
 if TYPE_CHECKING:
     import pulumi
@@ -298,8 +299,7 @@ class FunctionSettings(Group):
         """The default CPU limit of functions, as a Kubernetes quantity in its canonical form."""
         if self.limits_millicores is None:
             return function_defaults.LIMITS[0]
-        cores, rest = divmod(self.limits_millicores, 1000)
-        return f"{self.limits_millicores}m" if rest else str(cores)
+        return str(canonical(f"{self.limits_millicores}m"))
 
     @property
     def helper_millicores(self) -> int:

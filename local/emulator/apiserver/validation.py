@@ -9,10 +9,11 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from kn_common import quantities
 from local.emulator.apiserver import kinds, schemas
 from local.emulator.apiserver.errors import ApiError, Cause, bad_request, invalid
 from local.emulator.apiserver.kinds import Kind
-from local.emulator.apiserver.schemas import Schema, quantities
+from local.emulator.apiserver.schemas import Schema
 from local.emulator.objects import Json, at, iter_matches
 
 Causes = Iterator[Cause]

@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from local.emulator.apiserver.schemas import quantities
+from kn_common import quantities
 from local.emulator.objects import Json
 
 SAMPLE_SECONDS = 0.1

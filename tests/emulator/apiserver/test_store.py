@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from kn_common.quantities import canonical, number
 from local.emulator.apiserver.errors import ApiError
 from local.emulator.apiserver.kinds import (
     CONFIGMAP,
@@ -16,7 +17,6 @@ from local.emulator.apiserver.kinds import (
     SECRET,
     TRIGGER,
 )
-from local.emulator.apiserver.schemas.quantities import canonical, number
 from local.emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job
 

@@ -5,10 +5,11 @@ import binascii
 import copy
 from typing import Any, Literal
 
+from kn_common import quantities
 from local.emulator.apiserver import schemas
 from local.emulator.apiserver.errors import bad_request, not_applicable
 from local.emulator.apiserver.kinds import SECRET, Kind
-from local.emulator.apiserver.schemas import Schema, quantities
+from local.emulator.apiserver.schemas import Schema
 from local.emulator.objects import Json
 
 _TYPES: dict[str, tuple[type, ...]] = {
