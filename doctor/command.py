@@ -15,6 +15,7 @@ from typing import Final
 from rich.text import Text
 
 from doctor import (
+    availability,
     capacity,
     cluster,
     environment,
@@ -64,6 +65,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     placement.SUBJECT: placement.check_placement,
     nodes.RUNTIME: nodes.check_runtime,
     nodes.AUTOPILOT: nodes.check_autopilot,
+    availability.DRAINS: availability.check_budgets,
     volumes.SUBJECT: volumes.check_storage_class,
     "network policies": network.check_policies,
     "Cilium": network.check_cilium,

@@ -22,6 +22,8 @@ from tests.releases import extract_release
 ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
 CORRECTIONS = {
+    "platform-backing-knative-serving": "update",  # the disruption budgets
+    "platform-backing-knative-eventing": "update",
     "platform-registry-functions-lifecycle": "delete",
     "platform-registry-service-lifecycle": "delete",
     "platform-registry-cache-lifecycle": "update",
