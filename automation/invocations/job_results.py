@@ -99,11 +99,15 @@ class JobRunWatcher:
 
     def _record_result(self, job: Json) -> None:
         """Record a Job's result, or start the next attempt."""
-        pod, annotations = self._cluster.pod(job["metadata"]["name"]), job["metadata"]["annotations"]
-        response = None
+        pod, response = self._cluster.pod(job["metadata"]["name"]), None
         if pod and not has_unreachable_pod(job):
             response = self._cluster.read_response(pod["metadata"]["name"])
         outcome = attempt_outcome(job, pod, response)
+        # A pod that fails by itself is kept. A podFailurePolicy would also detect evictions, but its Job
+        # would wait indefinitely for the pod of a lost node.
+        if pod is None or "deletionTimestamp" in pod["metadata"]:
+            job = job_run.refund_attempt(dict(job))
+        annotations = job["metadata"]["annotations"]
         number = int(annotations[job_run.TRY])
         if outcome.may_help and number < int(annotations[job_run.LAST_ATTEMPT]):
             name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
@@ -161,7 +165,7 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
     reason = (
         f"the function's process exited: {process_exit.why}"
         if process_exit
-        else "its pod was lost through node failure or forced deletion"
+        else "its pod was lost through eviction, node failure or deletion"
     )
     return AttemptOutcome(at, reason, "RUNTIME_ERROR" if process_exit else "SYSTEM_ERROR", may_help=True)
 

@@ -39,6 +39,10 @@ RUN: Final = "build.notifi.network/run"
 TRY: Final = "build.notifi.network/try"
 """Annotation with the attempt number, starting at 1."""
 LAST_ATTEMPT: Final = "build.notifi.network/last-try"
+FREE_EVICTIONS: Final = "build.notifi.network/free-evictions"
+"""Annotation with the number of further evictions that do not count as attempts."""
+MAX_FREE_EVICTIONS: Final = 10
+"""Ends a run that makes its nodes fail, or that takes longer than they live."""
 REQUESTED_AT: Final = "build.notifi.network/asked-at"
 CALLER: Final = "caller"
 UNRECORDED_TTL_SECONDS: Final = 30 * 86_400
@@ -89,6 +93,8 @@ def job(args: RunArgs) -> Manifest:
     template_labels = pod_labels(function) | {RUN: args.run_id}
     labels = {**template_labels, "app.kubernetes.io/component": COMPONENT}
     annotations = {TRY: str(args.number), LAST_ATTEMPT: str(args.last), REQUESTED_AT: args.asked_at}
+    if args.last > args.number:  # A run with one attempt must never start twice.
+        annotations[FREE_EVICTIONS] = str(MAX_FREE_EVICTIONS)
     spec = {
         "suspend": args.suspended,
         "backoffLimit": 0,
@@ -109,6 +115,15 @@ def job(args: RunArgs) -> Manifest:
     }
     metadata = object_meta(args.name, function.namespace, labels, annotations)
     return manifest_of("batch/v1", "Job", metadata, spec=spec)
+
+
+def refund_attempt(job: Manifest) -> Manifest:
+    """Return a copy of an evicted Job that allows one more attempt, if it has a free eviction left."""
+    annotations = dict(job["metadata"]["annotations"])
+    if remaining := int(annotations.get(FREE_EVICTIONS, 0)):
+        annotations[FREE_EVICTIONS] = str(remaining - 1)
+        annotations[LAST_ATTEMPT] = str(int(annotations[LAST_ATTEMPT]) + 1)
+    return {**job, "metadata": {**job["metadata"], "annotations": annotations}}
 
 
 def retry_job(job: Manifest, name: str) -> Manifest:

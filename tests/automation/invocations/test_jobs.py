@@ -120,14 +120,31 @@ def test_retries_only_retryable_failures(how, state, tries, world):
 def test_retries_keep_revision_and_stop_at_limit(idle):
     idle.start(tries=2)
     idle.state = replace(idle.state, deployment=replace(idle.state.deployment, image="newer"))
-    idle.run_until(FIRST, at=60)
-    idle.run_until(SECOND, at=120)
+    idle.run_until(FIRST, status=500, at=60)
+    idle.run_until(SECOND, status=500, at=120)
     functions, callers = zip(idle.containers(FIRST), idle.containers(SECOND), strict=True)
     assert functions[0] == functions[1]
     first, second = (json.loads(job_run.event_of(caller))["data"]["metadata"] for caller in callers)
     assert (first, second) == ({}, {"retryCount": 1})
     assert (idle.run.state, idle.run.attempts) == ("failed", 2)
+
+
+@cases((1, 1), (2, 2 + job_run.MAX_FREE_EVICTIONS))
+def test_evictions_are_free_up_to_a_limit_unless_tries_is_one(tries, attempts, idle):
+    idle.start(tries=tries)
+    for number in range(1, attempts + 1):
+        idle.run_until(f"run-{RUN}-{number}", at=60 * number)
+    assert (idle.run.state, len(idle.cluster.all)) == ("failed", attempts)
     assert "its pod was lost" in idle.run.entry.message
+
+
+def test_terminating_pod_leaves_all_attempts_for_failures(idle):
+    idle.start(tries=2)
+    idle.cluster.pods[FIRST] = {"metadata": {"name": FIRST, "deletionTimestamp": "2026-01-31T12:00:00Z"}}
+    idle.run_until(FIRST, at=60)
+    idle.run_until(SECOND, status=500, at=120)
+    idle.run_until(f"run-{RUN}-3", status=500, at=180)
+    assert (idle.run.state, len(idle.cluster.all)) == ("failed", 3)
 
 
 def test_unresponsive_node_retries_after_grace_period(world):
