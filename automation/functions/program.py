@@ -335,6 +335,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **resource_args(configuration, settings.functions.cpu_limit),
         helper_millicores=settings.functions.helper_millicores,
         tmp_volume=settings.functions.tmp_volume,
+        safe_to_evict=settings.functions.safe_to_evict,
     )
 
 

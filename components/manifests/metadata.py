@@ -67,3 +67,8 @@ NO_EVICTION: Final = {
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
 }
 """Annotations that keep autoscalers from evicting a run-to-completion pod (Karpenter, EKS Auto Mode)."""
+
+
+def allow_eviction(*volumes: str) -> dict[str, str]:
+    """Return the annotations without which the Cluster Autoscaler keeps a node for these emptyDir volumes."""
+    return {"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": ",".join(volumes)}

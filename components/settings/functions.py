@@ -108,6 +108,11 @@ class FunctionSettings(Group):
     With `false`, instances start about 0.3 seconds sooner. Their root file system is then writable, and
     `/tmp` is emptied when a container restarts.
     """
+    safe_to_evict: bool = setting(values.flag, False, variable="FUNCTION_SAFE_TO_EVICT")
+    """Whether the Cluster Autoscaler may remove a node with instances, which lose the files in `/tmp`.
+
+    A change applies to a function at its next deployment or restart.
+    """
     rollout_steps: tuple[int, ...] = setting(values.percents, (), variable="ROLLOUT_STEPS")
     """Default canary steps: the percentages of traffic that a new revision receives once it is ready.
 

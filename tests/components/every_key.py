@@ -91,6 +91,7 @@ TABLE = {
     "functionRolloutSteps": ((), "10, 50"),
     "functionRolloutWatchSeconds": (None, "0"),
     "functionSharedSources": ((), "https://github.com/team/*, shop"),
+    "functionSafeToEvict": (False, "true"),
     "functionThirdPartyJobLimit": (10, "2"),
     "functionTmpVolume": (True, "false"),
     "gateExpirySeconds": (86400, "60"),

@@ -1,0 +1,44 @@
+"""What a stack declares for drains and node failures."""
+
+import pytest
+
+from automation.functions.program import function_args
+from components.manifests.function import knative_service
+from tests.automation import factories
+from tests.automation.environments import settings
+from tests.components.examples import UNWATCHED
+from tests.components.pulumi_mocks import environment, parse
+
+SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+DEPLOYMENTS = ("service-deployment", "consumer-deployment", "dead-letters-deployment")
+
+
+@pytest.fixture(scope="module")
+def new_stack():
+    return environment(**UNWATCHED, defaults="v0.4", eventingDelivery="amqp")
+
+
+def render_function_template(**keys):
+    stack, state = parse(**keys), factories.running()
+    args = function_args(state, state.deployment, settings(functions=stack.functions, tenants=stack.tenants))
+    return knative_service(args)["spec"]["template"]
+
+
+def find_rabbitmq_template(stack):
+    return stack["backing-rabbitmq-cluster"]["spec"]["override"]["statefulSet"]["spec"]["template"]
+
+
+def test_no_volume_keeps_the_cluster_autoscaler_from_removing_a_node(new_stack):
+    templates = [new_stack[name]["spec"]["template"] for name in DEPLOYMENTS]
+    for template in (*templates, render_function_template(defaults="v0.4")):
+        local = [volume["name"] for volume in template["spec"]["volumes"] if "emptyDir" in volume]
+        assert template["metadata"]["annotations"][SAFE_VOLUMES].split(",") == local
+    assert SAFE_VOLUMES in find_rabbitmq_template(new_stack)["metadata"]["annotations"]
+
+
+def test_existing_stack_restarts_neither_functions_nor_rabbitmq():
+    template = render_function_template()
+
+    assert SAFE_VOLUMES not in template["metadata"]["annotations"]
+    assert "tolerations" not in template["spec"]
+    assert "override" not in environment(**UNWATCHED)["backing-rabbitmq-cluster"]["spec"]
