@@ -8,6 +8,8 @@ from automation.functions.pod_status import condition
 
 CUT_OFF_AFTER: Final = datetime.timedelta(minutes=10)
 """How long a Trigger may take to become ready. The RabbitMQ operators back off for minutes."""
+_BROKEN_PATH_REASONS: Final = ("BrokerDoesNotExist", "DeploymentFailure")
+"""eventing-rabbitmq's reasons for a Trigger without an exchange or without a dispatcher."""
 
 
 class DeliveryProblem(NamedTuple):
@@ -26,6 +28,15 @@ def trigger_problem(
         return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False)
     ready = condition(trigger, "Ready")
     if ready.get("status") == "True":
+        return None
+    # `Ready` is the result of the last reconciliation, which fails while an operator is down. The controller
+    # sets these two fields once the queue is bound, and keeps them during such failures.
+    is_bound = condition(trigger, "SubscriptionReady").get("status") == "True"
+    if (
+        is_bound
+        and trigger["status"].get("subscriberUri")
+        and ready.get("reason") not in _BROKEN_PATH_REASONS
+    ):
         return None
     since = datetime.datetime.fromisoformat(
         ready.get("lastTransitionTime") or trigger["metadata"]["creationTimestamp"]

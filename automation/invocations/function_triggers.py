@@ -20,13 +20,19 @@ TRIGGER_LIST_CACHE_SECONDS: Final = 60.0
 class FunctionTriggers:
     """Checks the readiness of Triggers. Thread-safe.
 
-    `find_trigger` looks up a Trigger by name. If it is None, Triggers are not used.
+    `find_trigger` looks up a Trigger by name. If it is None, Triggers are not used. `sends_to_broker` is
+    false while both delivery modes run and new events go to the consumer.
     """
 
     def __init__(
-        self, find_trigger: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL
+        self,
+        find_trigger: Callable[[str], Mapping[str, Any] | None] | None,
+        system: System = REAL,
+        *,
+        sends_to_broker: bool = True,
     ) -> None:
         self._system = system
+        self._sends_to_broker = sends_to_broker
         self._find_trigger = find_trigger
         self._ready_at: dict[str, float] = {}
         """When each Trigger was last seen ready. The entry is removed when it is seen not ready."""
@@ -82,7 +88,7 @@ class FunctionTriggers:
             self.check_delivery(function)
 
     def _check_cached(self, name: str) -> DeliveryProblem | None:
-        if self._was_ready(name, TRIGGER_CACHE_SECONDS):
+        if not self._sends_to_broker or self._was_ready(name, TRIGGER_CACHE_SECONDS):
             return None
         try:
             return self._check_trigger(name)

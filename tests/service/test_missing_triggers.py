@@ -46,6 +46,29 @@ async def test_rejects_custom_event_until_trigger_is_ready(make, trigger, why):
     assert ((await client_of(world).post_event(event)).status_code, len(world.starts.sent)) == (202, 1)
 
 
+@pytest.mark.parametrize(
+    ("reason", "address", "status"),
+    [
+        ("ExchangeFailure", "http://subscriber", 202),
+        ("QueueFailure", "http://subscriber", 202),
+        ("ExchangeFailure", None, 503),
+        ("BrokerDoesNotExist", "http://subscriber", 503),
+        ("DeploymentFailure", "http://subscriber", 503),
+    ],
+)
+async def test_failed_reconciliation_does_not_stop_a_bound_trigger(make, reason, address, status):
+    """The replica has never seen the Triggers ready, as after a drain that also moves an operator."""
+    world, conditions = make(), [{"type": "Ready", "status": "False", "reason": reason}]
+    conditions.append({"type": "SubscriptionReady", "status": "True" if address else "Unknown"})
+    trigger = {**STARTING, "status": {"conditions": conditions, "subscriberUri": address}}
+    use_triggers(world, dict.fromkeys((naming.CUSTOM_EVENTS_TRIGGER, world.function.name), trigger))
+    world.automation.subscribers.replace({world.function: Subscription('[{"type": "order.paid"}]')})
+
+    response = await client_of(world).post_event(structured("order.paid", {}, thirdpartyid="tp1"))
+
+    assert (response.status_code, len(world.starts.sent)) == (status, status == 202)
+
+
 @pytest.mark.parametrize("name", [naming.CUSTOM_EVENTS_TRIGGER, BUILD_RESULTS])
 async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
     world = make()
