@@ -74,6 +74,7 @@ from automation.secrets.secret_owners import SecretOwners
 from automation.secrets.stored_tokens import TokenStorage
 from automation.settings import AutomationSettings
 from automation.status.backlogs import DeliveryReports
+from components.delivery_modes import AMQP
 from components.naming import LOGS
 from components.settings.tenant_quotas import MIB
 from kn_common.system import REAL, System
@@ -199,7 +200,11 @@ class Dependencies:
             clock,
             system,
         )
-        self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, system)
+        self.triggers = FunctionTriggers(
+            self.services.trigger if settings.triggers else None,
+            system,
+            sends_to_broker=settings.switching_to != AMQP,
+        )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)

@@ -121,6 +121,17 @@ async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
     assert (await client_of(switched).post_event(event)).status_code == 202
 
 
+@pytest.mark.parametrize(("mode", "status"), [("amqp", 202), ("triggers", 503)])
+async def test_switch_needs_triggers_only_for_events_that_go_to_the_broker(make, mode, status):
+    world = make(settings={"switching_to": mode})
+    use_triggers(world, {naming.CUSTOM_EVENTS_TRIGGER: None, world.function.name: None})
+    world.automation.subscribers.replace({world.function: Subscription('[{"type": "order.paid"}]')})
+
+    response = await client_of(world).post_event(structured("order.paid", {}, thirdpartyid="tp1"))
+
+    assert response.status_code == status
+
+
 async def test_doctor_suggests_restore_that_creates_trigger(switched, terminal):
     switched.services.service = lambda function: switched.cluster.the("Service")
     _, *printed = await (await terminal(switched))("doctor")
