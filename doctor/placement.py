@@ -24,6 +24,8 @@ def check_placement(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator
     tenants = TenantSettings(placement=read_service_variable(manifests, "TENANT_PLACEMENT"))
     architecture = read_service_variable(manifests, "FUNCTION_ARCHITECTURE")
     pod_fields = {*tenants.function_pod_fields, *ANYWHERE.pod_fields(architecture)}
+    if read_service_variable(manifests, "TENANT_FAILOVER_SECONDS"):
+        pod_fields.add("tolerations")
     findings = list(_check_flags(cluster, manifests, sorted(pod_fields)))
     users = _describe_users(tenants)
     if users:

@@ -1,6 +1,6 @@
 """The pod fields that select a pod's nodes and its container runtime."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from components.manifests.metadata import Manifest
@@ -12,6 +12,7 @@ KNATIVE_FLAGS: Final = {
     "tolerations": "kubernetes.podspec-tolerations",
 }
 """For each pod field, the flag in `config-features` without which Knative rejects it."""
+_NODE_FAILURE_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,6 +25,15 @@ class Placement:
     """Labels that the node must have."""
     tolerations: tuple[tuple[tuple[str, str | int], ...], ...] = ()
     """Tolerations, each as the pairs of its Kubernetes fields."""
+
+    def leave_failed_nodes(self, seconds: int) -> "Placement":
+        """Return a copy whose pods are evicted from a failed node after this time.
+
+        Kubernetes uses the first toleration that matches a taint, so the existing ones take precedence.
+        """
+        fields = (("operator", "Exists"), ("effect", "NoExecute"), ("tolerationSeconds", seconds))
+        added = ((("key", taint), *fields) for taint in _NODE_FAILURE_TAINTS)
+        return replace(self, tolerations=(*self.tolerations, *added))
 
     def pod_fields(self, architecture: str = "") -> Manifest:
         """Return the fields of a pod spec. `architecture` is that of the pod's image, if it is known."""

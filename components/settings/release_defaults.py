@@ -40,6 +40,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "serviceDeployManagesTokens": "false",
         "serviceImageBuild": "true",  # pins the image by its digest
         "storageExpiry": "true",
+        "tenantFailoverSeconds": "20",
         "tenantIsolation": "true",
         "tenantLogsMib": "102400",
         "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
@@ -58,4 +59,6 @@ def select_defaults(texts: Mapping[str, Any]) -> dict[str, str]:
         row.pop("waitForReady", None)  # The image is pushed after the update that creates its repository.
     if texts.get("environment", "").lower() == "local":
         row.pop("eventingSharedTriggers", None)  # They need RabbitMQ.
+    if texts.get("knativeManaged") == "false" or texts.get("environment", "").lower() == "local":
+        row.pop("tenantFailoverSeconds", None)  # By default, Knative rejects tolerations.
     return row

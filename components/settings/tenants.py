@@ -32,6 +32,14 @@ class TenantSettings(Group):
     Default: any node, and its default runtime.
     """
 
+    failover_seconds: int = setting(values.within(0, 3600), 0, variable="TENANT_FAILOVER_SECONDS")
+    """Seconds after which the instances of functions are replaced if their node is not ready.
+
+    With 0, the cluster's default applies, which is usually 300. Other values need Knative's feature flag
+    `kubernetes.podspec-tolerations`, so `defaults` does not set this key if `knativeManaged` is `false`. A
+    change also applies to running functions.
+    """
+
     quotas: str = setting(values.checked(tenant_quotas.parse), "", variable="TENANT_QUOTAS")
     """Limits by tenant: `functions`, `instances`, `publicInstances`, `builds`, `jobs`, `eventsPerSecond`,
     `secrets`, `tokens`, `cpuMillicores`, `memoryMib`, `storageMib` and `stages`.
@@ -79,7 +87,11 @@ class TenantSettings(Group):
 
     def placement_of(self, tenant: str, workload: Workload) -> Placement:
         """Return where a tenant's pods of one kind run."""
-        return tenant_placement.resolve(self.placement, tenant, workload)
+        placement = tenant_placement.resolve(self.placement, tenant, workload)
+        # Jobs and builds would lose their work, so they wait longer for their node to return.
+        if self.failover_seconds and workload is Workload.FUNCTIONS:
+            return placement.leave_failed_nodes(self.failover_seconds)
+        return placement
 
     @property
     def placements(self) -> dict[tuple[str, Workload], Placement]:
@@ -90,5 +102,6 @@ class TenantSettings(Group):
     @property
     def function_pod_fields(self) -> tuple[str, ...]:
         """The pod fields that the placement of any tenant's functions sets. Knative must allow them."""
-        placements = [place for (_, kind), place in self.placements.items() if kind is Workload.FUNCTIONS]
+        tenants = (EVERY_TENANT, *tenant_placement.parse(self.placement))
+        placements = [self.placement_of(tenant, Workload.FUNCTIONS) for tenant in tenants]
         return tuple(sorted({name for placement in placements for name in placement.pod_fields()}))

@@ -221,6 +221,7 @@ TABLE = {
     "storesStorageClass": ("", "fast"),
     "storesVolumeGib": (10, "50"),
     "subscriberUri": ("", "http://127.0.0.1:1"),
+    "tenantFailoverSeconds": (0, "30"),
     "tenantIsolation": (False, ""),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
     "tenantQuotas": ("", '{"*": {"functions": 5}}'),

@@ -1,9 +1,12 @@
 """What a stack declares for drains and node failures."""
 
+import json
+
 import pytest
 
 from automation.functions.program import function_args
 from components.manifests.function import knative_service
+from components.settings.tenant_placement import Workload
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.components.examples import UNWATCHED
@@ -42,3 +45,25 @@ def test_existing_stack_restarts_neither_functions_nor_rabbitmq():
     assert SAFE_VOLUMES not in template["metadata"]["annotations"]
     assert "tolerations" not in template["spec"]
     assert "override" not in environment(**UNWATCHED)["backing-rabbitmq-cluster"]["spec"]
+
+
+def test_only_functions_leave_a_failed_node_early(new_stack):
+    own = {"key": "tenants", "operator": "Exists"}
+    keys = {"defaults": "v0.4", "tenantPlacement": json.dumps({"*": {"tolerations": [own]}})}
+
+    first, *added = render_function_template(**keys)["spec"]["tolerations"]
+
+    assert first == own
+    assert {item["key"]: item["tolerationSeconds"] for item in added} == {
+        "node.kubernetes.io/not-ready": 20,
+        "node.kubernetes.io/unreachable": 20,
+    }
+    for workload in (Workload.JOBS, Workload.BUILDS):
+        assert parse(**keys).tenants.placement_of("acme", workload).pod_fields() == {"tolerations": [own]}
+    features = new_stack["backing-knative-serving"]["spec"]["config"]["features"]
+    assert features["kubernetes.podspec-tolerations"] == "enabled"
+
+
+@pytest.mark.parametrize("keys", [{"knativeManaged": "false"}, {"tenantFailoverSeconds": "0"}])
+def test_no_tolerations_for_another_knative_or_if_disabled(keys):
+    assert "tolerations" not in render_function_template(defaults="v0.4", **keys)["spec"]
