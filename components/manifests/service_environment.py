@@ -128,6 +128,8 @@ class ServiceArgs:
     """Maximum burst of events from one source, per pod. If None, the control plane's default applies."""
     wait_for_ready: bool = False
     """Whether `up` waits until the pods are ready."""
+    priority_class: str = ""
+    """Existing PriorityClass of the pods. If empty, the cluster's default is used."""
 
 
 def environment(args: ServiceArgs) -> list[Manifest]:

@@ -39,6 +39,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "serviceConsole": "true",
         "serviceDeployManagesTokens": "false",
         "serviceImageBuild": "true",  # pins the image by its digest
+        "servicePriority": "1000000",
         "storageExpiry": "true",
         "tenantFailoverSeconds": "20",
         "tenantIsolation": "true",

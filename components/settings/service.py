@@ -59,6 +59,12 @@ class ServiceSettings(Group):
     If it exceeds `serviceReplicas`, a HorizontalPodAutoscaler is created, which requires metrics-server. Its
     targets are 70% of the CPU request (60% in `prd`) and 100% of the memory request.
     """
+    priority: int = setting(values.within(0, 1_000_000_000), 0)
+    """Pod priority of the control plane, the consumer, the dead-letter service and RabbitMQ.
+
+    On a full cluster, they preempt pods with a lower priority, such as functions. With 0, the stack creates
+    no PriorityClass. A change restarts these pods.
+    """
     requests_millicores: int | None = setting(values.count, None)
     """CPU request of each replica in millicores."""
     requests_mib: int | None = setting(values.count, None)

@@ -201,6 +201,11 @@ class PlatformSettings(Group):
         return bool(self.defaults) and self.tenants.isolation and not self.builds.source_place
 
     @property
+    def priority_class(self) -> str:
+        """Name of the platform's PriorityClass, or "". It contains the value, which is immutable."""
+        return f"{self.namespace}-{self.service.priority}" if self.service.priority else ""
+
+    @property
     def registry_address(self) -> str:
         """Host and port of the registry."""
         return self.registry.address or self.aws.cloud.registry

@@ -190,6 +190,7 @@ TABLE = {
     "serviceLimitsMillicores": (None, "30"),
     "serviceLogLevel": ("info", "error"),
     "serviceMaxReplicas": (None, "4"),
+    "servicePriority": (0, "1000"),
     "serviceReplicas": (None, "2"),
     "serviceRequestsMib": (None, "20"),
     "serviceRequestsMillicores": (None, "10"),

@@ -67,3 +67,15 @@ def test_only_functions_leave_a_failed_node_early(new_stack):
 @pytest.mark.parametrize("keys", [{"knativeManaged": "false"}, {"tenantFailoverSeconds": "0"}])
 def test_no_tolerations_for_another_knative_or_if_disabled(keys):
     assert "tolerations" not in render_function_template(defaults="v0.4", **keys)["spec"]
+
+
+def test_shared_pods_have_priority_over_functions(new_stack):
+    templates = [
+        find_rabbitmq_template(new_stack),
+        *(new_stack[name]["spec"]["template"] for name in DEPLOYMENTS),
+    ]
+    priority = new_stack["priority"]
+
+    assert {template["spec"]["priorityClassName"] for template in templates} == {priority["metadata"]["name"]}
+    assert priority["value"] > 0
+    assert "priorityClassName" not in render_function_template(defaults="v0.4")["spec"]
