@@ -8,6 +8,7 @@ import asyncio
 import functools
 import logging
 import re
+import socket
 import ssl
 from collections.abc import Mapping
 from typing import Final, NamedTuple, cast
@@ -28,6 +29,10 @@ _IDLE_SECONDS: Final = 4.0
 """Unused connections are closed before a server does so. Node.js does after five seconds."""
 _HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
 _MIN_FINAL_STATUS: Final = 200
+_DEAD_PEER_SECONDS: Final = 10
+"""A failed node closes no connection. A live one acknowledges packets, however long its function takes."""
+_BUFFERED_BYTES: Final = 32 * 1024
+"""A request of this size fits the peer's receive buffer."""
 
 logger = logging.getLogger(__name__)
 
@@ -85,6 +90,9 @@ class _Connection(asyncio.Protocol):
         response: asyncio.Future[HttpResponse] = loop.create_future()
         self._response = response
         self._status = self._size = 0
+        if len(head) + len(body) > _BUFFERED_BYTES:
+            # This timeout also expires if a live peer does not read, as during a cold start.
+            self._set_tcp_options(TCP_USER_TIMEOUT=0)
         self.transport.writelines((head, body))
         timer = loop.call_later(seconds, self._fail, f"no response within {seconds:g} seconds")
         try:
@@ -112,6 +120,19 @@ class _Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
+        transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        # Keepalive probes cover the wait for a response, and the user timeout an unacknowledged request.
+        half = _DEAD_PEER_SECONDS // 2
+        self._set_tcp_options(
+            TCP_KEEPIDLE=half, TCP_KEEPINTVL=1, TCP_KEEPCNT=half, TCP_USER_TIMEOUT=_DEAD_PEER_SECONDS * 1000
+        )
+
+    def _set_tcp_options(self, **options: int) -> None:
+        for name, value in options.items():
+            if hasattr(socket, name) and not self.transport.is_closing():  # Only Linux has all of them.
+                self.transport.get_extra_info("socket").setsockopt(
+                    socket.IPPROTO_TCP, getattr(socket, name), value
+                )
 
     def data_received(self, data: bytes) -> None:
         if self._response is None:  # It would be taken for the response to the next request.
@@ -209,7 +230,7 @@ class HttpClient:
             self._close_idle(0)
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(min(seconds, _DEAD_PEER_SECONDS)):
             _, connection = await asyncio.get_running_loop().create_connection(
                 functools.partial(_Connection, self._memory),
                 origin.host,

@@ -1,6 +1,9 @@
 """Tests the consumer's HTTP client against servers that respond in unusual ways."""
 
 import asyncio
+import contextlib
+import socket
+import sys
 import time
 
 import pytest
@@ -141,3 +144,29 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
         may_finish.set()
         assert {len(response.body) for response in await asyncio.gather(slow, waiting)} == {size}
     client.close()
+
+
+async def test_connect_timeout_is_shorter_than_that_of_the_delivery(monkeypatch):
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(loop, "create_connection", lambda *arguments, **options: loop.create_future())
+    monkeypatch.setattr(http_client, "_DEAD_PEER_SECONDS", 0)
+
+    response = await HttpClient().request("POST", "http://127.0.0.1:1", {}, b"", 3600)
+
+    assert response.body == b"cannot connect to 127.0.0.1:1: TimeoutError()"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
+@cases(small=(1000, 10_000), large=(0, 0))
+async def test_kernel_detects_a_dead_peer(buffered_bytes, user_timeout, exchange, monkeypatch):
+    connections = []
+    monkeypatch.setattr(http_client, "_BUFFERED_BYTES", buffered_bytes)
+    monkeypatch.setattr(HttpClient, "_put_idle", lambda _, origin, connection: connections.append(connection))
+
+    await exchange([OK])
+
+    with contextlib.closing(connections[0].transport) as transport:
+        read_option = transport.get_extra_info("socket").getsockopt
+        assert read_option(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+        assert read_option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 5
+        assert read_option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == user_timeout
