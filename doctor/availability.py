@@ -8,9 +8,11 @@ from typing import Final
 from components.manifests.knative import DISRUPTION_BUDGETS
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
+from engine.kubernetes.readiness.rules import condition
 from kn_common.kubernetes_client.rest import Forbidden
 
 DRAINS: Final = "node drains"
+NODES: Final = "nodes"
 
 
 def check_budgets(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -33,3 +35,16 @@ def _format_budget_remedy(metadata: Manifest) -> str:
         return f"add {entry} to spec.podDisruptionBudgets of the {owner['kind']} {owner['name']}"
     patch = json.dumps({"spec": {"minAvailable": None, "maxUnavailable": 1}})
     return f"kubectl -n {metadata['namespace']} patch pdb {metadata['name']} --type merge -p '{patch}'"
+
+
+def check_nodes(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Name the nodes that are not ready."""
+    for node in cluster.nodes:
+        name, ready = node["metadata"]["name"], condition(node, "Ready")
+        if ready.get("status", "True") != "True":
+            yield Finding(
+                NODES,
+                State.NOTE,
+                f"the node {name} is not ready: {ready.get('message') or ready['status']}",
+                f"restart it; if it is shut down for good, release its pods: kubectl delete node {name}",
+            )

@@ -57,6 +57,7 @@ _Check = Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]
 _CHECKS: Final[Mapping[str, _Check]] = {
     "Kubernetes": cluster.check_version,
     "rights": cluster.check_permissions,
+    availability.NODES: availability.check_nodes,
     "operators": lambda target, manifests: operators.check_operators(
         target, operators.required_kinds(manifests), operators.find_owned(manifests)
     ),

@@ -24,6 +24,8 @@ class Reason(enum.StrEnum):
     """Kinds of conditions, in display order."""
 
     REVISION_FAILED = "RevisionFailed"
+    NODE_FAILED = "NodeFailed"
+    """Also applies to an environment."""
     UNDELIVERED = "EventsUndelivered"
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"

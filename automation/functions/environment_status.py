@@ -40,6 +40,8 @@ class EnvironmentObservations:
 
     away: Mapping[str, str] = field(default_factory=dict)
     """Why dependencies are unavailable, by name."""
+    failed_nodes: Sequence[str] = ()
+    """The nodes that are not ready, and have pods of functions."""
     broker: str = ""
     """Why the Broker does not accept events."""
     unready_triggers: Sequence[str] = ()
@@ -67,6 +69,10 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
     """Return an environment's problems, with causes before their consequences."""
     doctor = (Remedy(label="Diagnose the problem", command="doctor"),)
     conditions = [
+        Condition(reason=Reason.NODE_FAILED, title=f"The node {node} is not ready", remedies=doctor)
+        for node in observed.failed_nodes
+    ]
+    conditions += [
         Condition(
             reason=Reason.DEPENDENCY,
             title=f"{_DEPENDENCY_NAMES.get(name, name)} is unavailable",

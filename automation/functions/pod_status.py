@@ -19,7 +19,7 @@ from monitor.pod_status import PULL_FAILURES
 Json = Mapping[str, Any]
 
 
-_REVISION_LABEL: Final = "serving.knative.dev/revision"
+REVISION_LABEL: Final = "serving.knative.dev/revision"
 _GRACEFUL_EXIT_CODES: Final = frozenset({0, 128 + signal.SIGTERM})
 """Exit codes of a pod that is being deleted."""
 _CREATE_FAILURES: Final = frozenset({"CreateContainerConfigError", "CreateContainerError"})
@@ -140,7 +140,7 @@ def process_exits(pod: Json) -> Iterator[ProcessExit]:
         "deletionTimestamp" in pod["metadata"] and termination["exitCode"] in _GRACEFUL_EXIT_CODES
     ):
         at = datetime.datetime.fromisoformat(termination["finishedAt"])
-        revision = pod["metadata"].get("labels", {}).get(_REVISION_LABEL, "")
+        revision = pod["metadata"].get("labels", {}).get(REVISION_LABEL, "")
         cause, last_message = _describe_termination(pod, termination)
         yield ProcessExit(
             at,

@@ -33,12 +33,12 @@ from automation.functions.remedies import (
 from automation.functions.rollback_evidence import Outcome, count_evidence
 
 FAILING: Final = "failing"
-"""State of a running function whose invocations fail, whose events are not delivered, or whose address is
-down.
+"""State of a running function whose invocations fail, whose events are not delivered, or whose address or
+node is down.
 """
 _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Matches the file and line in Python and Node.js errors about code that cannot be loaded."""
-_UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
+_UNAVAILABLE: Final = (Reason.NODE_FAILED, Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
 """Reasons that make a ready function FAILING, at the level FAILED."""
 
 
@@ -61,6 +61,8 @@ class Observed:
     """Why events are not delivered to the function."""
     is_missing: bool = False
     """Whether its Knative Service is known not to exist."""
+    failed_node: str = ""
+    """The node whose failure has left the function without a ready instance."""
     backlog: Backlog | None = None
 
 
@@ -332,6 +334,14 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             replace(failed, by=None)
             if _was_ready_before(description, rollout)
             else replace(failed, remedies=remedies)
+        )
+    if observed.failed_node:
+        yield Condition(
+            reason=Reason.NODE_FAILED,
+            title="The function has no ready instance",
+            cause=f"its node {observed.failed_node} is not ready",
+            note="Kubernetes replaces the instance on another node.",
+            remedies=(Remedy(label="Check the environment", command="doctor", page="platform"),),
         )
     if observed.is_missing:
         yield Condition(

@@ -9,6 +9,7 @@ from automation.errors import (
     DependencyUnavailable,
 )
 from automation.events.model import FunctionId
+from automation.functions.node_failures import NodeFailures, assess_failures
 from automation.functions.pod_status import ProcessExit, last_container_exit, process_exits
 from automation.periodic.periodic_tasks import Isolated
 from kn_common.system import REAL, System
@@ -39,10 +40,14 @@ class ProcessExits:
         self._pods = pods
         self._exits: dict[str, deque[ProcessExit]] = {}
         self._lock = system.lock()
+        self.node_failures = NodeFailures()
+        """As of the last poll. The processes of a failed node end without a reported exit."""
 
     def run_once(self, should_stop: Callable[[], bool]) -> int:
         """Read all pods, and return the number of functions with a recorded exit."""
-        self._record(self._pods(None))
+        pods = list(self._pods(None))
+        self._record(pods)
+        self.node_failures = assess_failures(pods)
         oldest = self._system.now() - _RETENTION
         with self._lock:
             self._exits = {name: exits for name, exits in self._exits.items() if exits[-1].at > oldest}

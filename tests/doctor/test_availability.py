@@ -35,3 +35,16 @@ def test_names_a_budget_that_blocks_drains(budget, remedy):
 )
 def test_ignores_other_budgets(budget, manifests):
     assert not [*availability.check_budgets(cluster(poddisruptionbudgets=[budget]), manifests)]
+
+
+def test_names_only_the_failed_node():
+    nodes = [
+        make_object(
+            f"/{name}", status={"conditions": [{"type": "Ready", "status": status, "message": "no status"}]}
+        )
+        for name, status in (("a", "True"), ("b", "Unknown"))
+    ]
+
+    (finding,) = availability.check_nodes(cluster(nodes=nodes), [])
+
+    assert (finding.state, finding.found) == ("note", "the node b is not ready: no status")

@@ -15,6 +15,7 @@ from urllib3.exceptions import HTTPError
 
 from automation.adapters.kubernetes.client import PAGE_SIZE
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.functions.node_failures import FAILED_NODE, find_failed_node
 from automation.metering.lifetimes import PodLifetimes
 from automation.runs.pods import FIRST_SEEN_AT
 from components.manifests import replay_test
@@ -211,6 +212,7 @@ def trim(pod: Mapping[str, Any]) -> Pod:
         "metadata": _select(pod["metadata"], _METADATA),
         "spec": {**_select(spec, ("serviceAccountName",)), **containers},
         "status": {name: value for name, value in status.items() if name != "conditions"},
+        **({FAILED_NODE: node} if (node := find_failed_node(pod)) else {}),
     }
 
 
