@@ -200,6 +200,7 @@ class LiveStatus:
         to_inspect = [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
         ]
+        to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
         await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
         for name, problem in (await self._find_address_problems(summaries)).items():
@@ -259,6 +260,11 @@ class LiveStatus:
             self._readers.run(partial(self._triggers.find_unready, names), requester()), []
         )
 
+    @property
+    def failed_nodes(self) -> Sequence[str]:
+        """The nodes that are not ready, and have pods of functions."""
+        return self._process_exits.node_failures.nodes
+
     def close(self) -> None:
         """Stop accepting requests."""
         self._readers.close()
@@ -283,6 +289,7 @@ class LiveStatus:
             failed=[run.as_json() for run in failed],
             has_more=failures is not None and failures.has_more,
             failures_error=failures_error,
+            failed_node=self._process_exits.node_failures.outages.get(function, ""),
             backlog=backlog,
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(

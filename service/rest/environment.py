@@ -129,6 +129,7 @@ class EnvironmentStatus:
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._latest = EnvironmentObservations(
                 away=unavailable,
+                failed_nodes=self._live_status.failed_nodes,
                 broker=broker,
                 unready_triggers=triggers,
                 stalled_seconds=delivery.stalled_seconds,

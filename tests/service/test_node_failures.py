@@ -48,3 +48,22 @@ def test_other_unready_pods_do_not_blame_their_node():
         assess_failures([STARTING, define_pod(False, True, reason="ReadinessGatesNotReady")])
         == NodeFailures()
     )
+
+
+async def test_status_is_failing_and_commands_name_the_node(make, terminal):
+    world, pods = make(), [LOST]
+    world.specify(image="registry.test/other:1")
+    world.ready()
+    poller, run = world.automation.process_exits, await terminal(world)
+    poller._pods = lambda function: pods
+
+    async def read_output(command):
+        poller.run_once(lambda: False)
+        return " ".join("".join((await run(command))[1:]).split())
+
+    listed = await read_output("ls")
+    assert "failing" in listed
+    assert "has no ready instance: its node node2 is not ready" in listed
+    pods[:] = EVICTED, READY
+    assert "failing" not in await read_output("ls")
+    assert "the node node2 is not ready" in await read_output("doctor")
