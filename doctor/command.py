@@ -67,6 +67,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     nodes.RUNTIME: nodes.check_runtime,
     nodes.AUTOPILOT: nodes.check_autopilot,
     availability.DRAINS: availability.check_budgets,
+    availability.DELIVERY: availability.check_delivery,
     volumes.SUBJECT: volumes.check_storage_class,
     "network policies": network.check_policies,
     "Cilium": network.check_cilium,

@@ -16,6 +16,7 @@ settings = PlatformSettings.parse(
     {
         "environment": "dev",
         "defaults": "v0.4",
+        "eventingDelivery": "amqp",  # Triggers are not highly available.
         "rabbitmqImage": "docker.io/library/rabbitmq:4.3.6-management",
         "awsAccountId": account,
         "awsRegion": aws.config.region,
@@ -39,6 +40,7 @@ function = FunctionComponent(
         namespace=platform.namespace,
         broker=platform.broker_name,
         broker_url=platform.broker_url,
+        trigger=False,  # The platform's consumer delivers the events.
     ),
     pulumi.ResourceOptions(providers=[provider], depends_on=[platform]),
 )

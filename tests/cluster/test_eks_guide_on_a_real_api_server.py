@@ -157,6 +157,6 @@ def test_example_composes_a_cluster_the_platform_and_a_function(
     shell(project, f"{pulumi} up --yes --skip-preview")
 
     assert shell(project, "pulumi stack output url") == f"http://orders.{NAMESPACE}.svc.cluster.local\n"
-    trigger = empty_cluster.call(f"/apis/eventing.knative.dev/v1/namespaces/{NAMESPACE}/triggers/orders")
-    assert trigger["spec"]["broker"] == "knative-lambda-broker-dev"
+    variables = empty_cluster.call(f"/api/v1/namespaces/{NAMESPACE}/configmaps/orders-config")["data"]
+    assert variables["BROKER_URL"].startswith(f"http://knative-lambda-consumer.{NAMESPACE}.")
     shell(project, f"{pulumi} preview --expect-no-changes")
