@@ -79,3 +79,10 @@ def test_shared_pods_have_priority_over_functions(new_stack):
     assert {template["spec"]["priorityClassName"] for template in templates} == {priority["metadata"]["name"]}
     assert priority["value"] > 0
     assert "priorityClassName" not in render_function_template(defaults="v0.4")["spec"]
+
+
+def test_only_rabbitmq_nodes_reach_its_cli(new_stack):
+    policy = new_stack["backing-rabbitmq-policy"]["spec"]
+    for direction, peers in (("ingress", "from"), ("egress", "to")):
+        (rule,) = (rule for rule in policy[direction] if any(port["port"] == 35672 for port in rule["ports"]))
+        assert rule[peers] == [{"podSelector": policy["podSelector"]}]
