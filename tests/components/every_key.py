@@ -155,6 +155,7 @@ TABLE = {
     "rabbitmqNamespace": ("rabbitmq-stg", "rabbits"),
     "rabbitmqOperatorNamespace": ("rabbitmq-system", "rabbit-operators"),
     "rabbitmqStorageClass": ("", "fast"),
+    "rabbitmqVolumeGib": (None, "50"),
     "registryAddress": ("", "registry.test:5000"),
     "registryCacheDays": (3, "2"),
     "registryCacheRepository": ("knative-lambdas-stg-cache", "team/layers"),

@@ -6,6 +6,7 @@ import pytest
 
 from automation.functions.program import function_args
 from components.manifests.function import knative_service
+from components.settings import SettingsError
 from components.settings.tenant_placement import Workload
 from tests.automation import factories
 from tests.automation.environments import settings
@@ -86,3 +87,11 @@ def test_only_rabbitmq_nodes_reach_its_cli(new_stack):
     for direction, peers in (("ingress", "from"), ("egress", "to")):
         (rule,) = (rule for rule in policy[direction] if any(port["port"] == 35672 for port in rule["ports"]))
         assert rule[peers] == [{"podSelector": policy["podSelector"]}]
+
+
+def test_size_of_rabbitmq_volumes():
+    cluster = environment(**UNWATCHED, rabbitmqVolumeGib="1024")["backing-rabbitmq-cluster"]
+
+    assert cluster["spec"]["persistence"] == {"storage": "1Ti"}
+    with pytest.raises(SettingsError, match=r"rabbitmqVolumeGib is 9, .* at least 10"):
+        parse(rabbitmqVolumeGib="9")

@@ -20,6 +20,7 @@ from components.access import Access, AccessArgs
 from components.build import BuildComponent
 from components.immutable_fields import IMMUTABLE, changes, kind_of
 from components.manifests import kaniko
+from components.manifests.rabbitmq_cluster import SIZES
 from components.manifests.rabbitmq_topology import CREDENTIALS
 from components.platform import Platform
 from components.service import Service, ServiceArgs
@@ -156,6 +157,12 @@ def test_preview_rejects_change_that_loses_events(existing):
         existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))
 
 
+def test_preview_rejects_smaller_rabbitmq_volumes(existing, monkeypatch):
+    monkeypatch.setitem(SIZES, "dev", replace(SIZES["dev"], storage="5Gi"))
+    with pytest.raises(UpdateFailed, match="cannot shrink from 10Gi to 8Gi"):
+        existing.run("preview", platform(rabbitmqVolumeGib="8"))
+
+
 @pytest.mark.parametrize(
     ("key", "name", "field"),
     [
@@ -167,7 +174,7 @@ def test_preview_rejects_change_that_loses_events(existing):
 def test_rabbitmq_keys_change_guarded_fields(key, name, field):
     old, new, name = environment(), environment_with(key), f"platform-backing-{name}"
     assert field in changes(old[name], new[name], IMMUTABLE[kind_of(new[name])])
-    assert new.requests[name].hooks.before_update == [f"{name} cannot change"]
+    assert f"{name} cannot change" in new.requests[name].hooks.before_update
 
 
 @pytest.mark.parametrize("keys", [{}, {"tenantIsolation": "true", "mesh": "", "buildSourcePlace": ""}])
