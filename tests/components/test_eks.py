@@ -22,6 +22,7 @@ from tests.releases import extract_release
 ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
 CORRECTIONS = {
+    "platform-observability-rules": "update",  # new alerts
     "platform-backing-rabbitmq-policy": "update",  # the ports of its CLI
     "platform-dead-letters-deployment": "update",  # the annotation for the Cluster Autoscaler
     "platform-backing-knative-serving": "update",  # the disruption budgets

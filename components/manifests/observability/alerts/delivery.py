@@ -71,6 +71,24 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         "delivered.",
         command=f"kubectl -n {scope.rabbitmq_namespace} get pods,events",
     )
+    in_namespace = f'namespace="{scope.rabbitmq_namespace}"'
+    yield Alert(
+        name="RabbitMQNodeMissing",
+        when=f"max({selector('rabbitmq_unreachable_cluster_peers_count', in_namespace)}) > 0",
+        lasts="10m",  # longer than a drain or a rolling restart
+        summary="RabbitMQ cannot reach {{ $value }} of its nodes. Without a majority, all events stop.",
+        command=f"kubectl -n {scope.rabbitmq_namespace} get pods -o wide",
+    )
+    free, limit = (
+        selector(f"rabbitmq_disk_space_available_{name}", in_namespace) for name in ("bytes", "limit_bytes")
+    )
+    yield Alert(
+        name="RabbitMQVolumeFilling",
+        when=f"min({free} < 2 * {limit})",
+        lasts="5m",
+        summary="A RabbitMQ volume has only {{ $value | humanize }}B free. At its limit, all events stop.",
+        command="kn-lambda ls",
+    )
     jobs = {
         **({"dead-letters": DEAD_LETTERS_JOB} if scope.dead_letter_handler else {}),
         **({"consumer": CONSUMER_JOB} if scope.consumer else {}),

@@ -303,6 +303,22 @@
   at: 2m
   fires: ["RabbitMQ is down: Prometheus cannot scrape any node. Events are neither accepted nor delivered."]
   next: kubectl -n rabbitmq-dev get pods,events
+- alert: RabbitMQNodeMissing
+  case: a node is down for longer than a restart takes
+  series:
+    rabbitmq_unreachable_cluster_peers_count{$rabbitmq,instance="1..2"}: (1x5 0x20|1x25)
+  at: 10m
+  fires: ["RabbitMQ cannot reach 1 of its nodes. Without a majority, all events stop."]
+  next: kubectl -n rabbitmq-dev get pods -o wide
+- alert: RabbitMQVolumeFilling
+  case: one node has less than twice its limit
+  series:
+    rabbitmq_disk_space_available_bytes{$rabbitmq,instance="1"}: (4000000000|3000000000)x10
+    rabbitmq_disk_space_available_bytes{$rabbitmq,instance="2"}: 9000000000x10
+    rabbitmq_disk_space_available_limit_bytes{$rabbitmq,instance="1..2"}: 2000000000x10
+  at: 5m
+  fires: ["A RabbitMQ volume has only 3GB free. At its limit, all events stop."]
+  next: kn-lambda ls
 - alert: DeliveryPartDown
   case: no pod takes dead letters
   series:

@@ -43,6 +43,9 @@ RABBITMQ = {
     "rabbitmq_detailed_queue_consumers": {"namespace", "queue"},
     "rabbitmq_alarms_memory_used_watermark": {"namespace"},
     "rabbitmq_alarms_free_disk_space_watermark": {"namespace"},
+    "rabbitmq_disk_space_available_bytes": {"namespace"},
+    "rabbitmq_disk_space_available_limit_bytes": {"namespace"},
+    "rabbitmq_unreachable_cluster_peers_count": {"namespace"},
 }
 """rabbitmq/rabbitmq-server at 5b09e556da, deps/rabbitmq_prometheus: metrics.md, and the families
 queue_coarse_metrics and queue_consumer_count in src/collectors; `namespace` is the target's."""
