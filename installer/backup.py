@@ -13,11 +13,12 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from automation.errors import DependencyUnavailable
+from automation.functions.texts import pluralize
 from components.manifests.service import NAME
 from components.settings.installation import ENV_UP
 from components.version import VERSION
 from doctor import cluster_storage
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.network import find_manifest
 from doctor.object_storage import service_environment
 from doctor.stack import Stack
@@ -26,36 +27,44 @@ from engine.cli.exit_codes import CliError, Exit, usage_error
 from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
 from installer.backup_file import Backup, Entry, Origin, read_backup, write_backup
+from installer.backup_secrets import ClusterSecrets, decrypt_secrets, describe_secret, encrypt_secrets
 from installer.buckets import Buckets
 from installer.connection import connect_cluster
 from installer.control_plane import ControlPlane
+from kn_common.kubernetes_client.rest import NotFound
 from kn_lambda.child_processes import exit_on_signals
 from kn_lambda.output import sanitize
 from kn_lambda.settings import config_file, read_config
 
 _MIB: Final = 1024 * 1024
+_STORAGE_WARNING: Final = (
+    "The control plane is stopped during the restore. The functions in the backup lose all later "
+    "changes.\nTo keep a copy of those, first run `kn-lambda env backup` with another file."
+)
 
 
 class _Environment:
-    """The environment of a stack with in-cluster storage."""
+    """The environment of a stack."""
 
     def __init__(self, stack: Stack, cluster: Cluster) -> None:
         manifests = stack.manifests()
         deployment = find_manifest(manifests, "Deployment", NAME)
-        namespace = deployment["metadata"]["namespace"] if deployment else ""
         self._cluster, self._variables = cluster, service_environment(manifests)
         self._notify = stack.session.terminal.warn
-        if not cluster_storage.is_in_cluster(self._variables, namespace):
+        if not deployment:
             raise usage_error(
-                f"the stack {stack.session.stack.name} does not run its storage in the cluster (`stores: "
-                "cluster`); back up and restore its buckets with the tools of their provider"
+                f"the stack {stack.session.stack.name} has no control plane; select another one"
             )
-        state_bucket = urlsplit(self._variables["PULUMI_BACKEND_URL"]).netloc
+        namespace, buckets = deployment["metadata"]["namespace"], []
+        if cluster_storage.is_in_cluster(self._variables, namespace):
+            state_bucket = urlsplit(self._variables["PULUMI_BACKEND_URL"]).netloc
+            buckets = [state_bucket, self._variables["S3_SOURCE_BUCKET"], self._variables["S3_TMP_BUCKET"]]
+        self.secrets = ClusterSecrets(cluster.client, namespace, manifests)
         self.control_plane = ControlPlane(cluster.client, namespace)
         self.origin = Origin(
             environment=self._variables["ENVIRONMENT"],
             namespace=namespace,
-            buckets=[state_bucket, self._variables["S3_SOURCE_BUCKET"], self._variables["S3_TMP_BUCKET"]],
+            buckets=buckets,
             cluster=cluster.client.connection.url,
             release=VERSION,
             created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
@@ -78,6 +87,11 @@ def back_up(argv: Sequence[str]) -> int:
     )
     parser.add_argument("file", metavar="FILE", type=Path, help="the ZIP file to write")
     parser.add_argument("-f", "--force", action="store_true", help="replace the file if it exists")
+    parser.add_argument(
+        "--include-secrets",
+        action="store_true",
+        help="also write Secrets and API tokens, encrypted with the stack's passphrase",
+    )
     return _run(_back_up, parser, argv)
 
 
@@ -85,6 +99,7 @@ def restore(argv: Sequence[str]) -> int:
     """Restore the environment and, from a backup, its storage. Return the exit code."""
     parser = _create_parser("restore")
     parser.add_argument("--from", dest="file", type=Path)
+    parser.add_argument("--include-secrets", action="store_true")
     parser.add_argument("--yes", action="store_true")
     parser.add_argument("--no-input", action="store_true")
     parser.add_argument("--dry-run", action="store_true")
@@ -123,11 +138,18 @@ def _run(
 
 
 @contextlib.contextmanager
-def _connect(session: Session) -> Iterator[_Environment]:
+def _connect(session: Session, args: argparse.Namespace) -> Iterator[_Environment]:
     stack = Stack(session)
     with connect_cluster(stack) as cluster:
+        environment = _Environment(stack, cluster)
+        if not (environment.origin.buckets or args.include_secrets):
+            raise usage_error(
+                f"the stack {session.stack.name} does not run its storage in the cluster (`stores: "
+                "cluster`); back up and restore its buckets with the tools of their provider, and its "
+                "Secrets and tokens with --include-secrets"
+            )
         try:
-            yield _Environment(stack, cluster)
+            yield environment
         except DependencyUnavailable as error:
             raise CliError(f"{error.message}; see: kn-lambda env doctor") from error
 
@@ -138,41 +160,92 @@ def _back_up(session: Session, args: argparse.Namespace) -> None:
     if args.file.exists() and not args.force:
         raise usage_error(f"{args.file} exists; choose another name, or replace it with --force")
     exit_on_signals()  # so that a terminated run removes its partial file
-    with _connect(session) as environment:
+    with _connect(session, args) as environment:
         if environment.control_plane.is_stopped:
             session.terminal.warn("warning: a restore is unfinished, so the storage is incomplete")
-        with environment.open_buckets() as buckets, write_backup(args.file, environment.origin) as writer:
-            buckets.save(writer)
+        contents, omitted = [], "images that you pushed, queued events and the project folder"
+        with write_backup(args.file, environment.origin) as writer:
+            if environment.origin.buckets:
+                with environment.open_buckets() as buckets:
+                    buckets.save(writer)
+                contents.append(_describe(writer.entries))
+            else:
+                omitted = f"the buckets, {omitted}"
+            if args.include_secrets:  # Last, so that no saved function refers to a newer Secret.
+                secrets = environment.secrets.read()
+                writer.secrets = encrypt_secrets(secrets, session.passphrase, session.salt)
+                count = sum(manifest["kind"] == "Secret" for manifest in secrets)
+                contents.append(f"{pluralize(count, 'Secret')} and the API tokens")
+            else:
+                omitted = f"Secrets and API tokens (see --include-secrets), {omitted}"
     session.terminal.echo(
-        f"Wrote {_describe(writer.entries)} of {environment.origin.namespace} to {args.file}\n"
-        "  not included: Secrets, API tokens, images that you pushed, queued events and the project folder\n"
-        f"  to restore it: kn-lambda env restore --from {shlex.quote(str(args.file))}"
+        f"Wrote {', '.join(contents)} of {environment.origin.namespace} to {args.file}\n"
+        f"  not included: {omitted}\n"
+        f"  to restore it: {_format_restore_command(args)}"
     )
 
 
+def _format_restore_command(args: argparse.Namespace) -> str:
+    flag = " --include-secrets" if args.include_secrets else ""
+    return f"kn-lambda env restore --from {shlex.quote(str(args.file))}{flag}"
+
+
 def _restore(session: Session, args: argparse.Namespace) -> None:
-    """Restore the objects as soon as the storage exists, so that a control plane starts with all of them."""
+    """Restore the data as soon as it has a place, so that a control plane starts with all of it."""
     if not args.file:
         _refresh_stack(session, args)
         return
-    with read_backup(args.file) as backup, _connect(session) as environment:
+    with read_backup(args.file) as backup, _connect(session, args) as environment:
         origin = backup.origin
         _check_origin(origin, environment.origin)
+        content = _describe(backup.entries) if origin.buckets else "the secrets"
         session.terminal.warn(
-            sanitize(f"{args.file} has {_describe(backup.entries)} of {origin.namespace} in {origin.cluster}")
+            sanitize(f"{args.file} has {content} of {origin.namespace} in {origin.cluster}")
             + sanitize(f", from {origin.created_at}")
         )
+        secrets = _select_secrets(session, args, backup, environment)
+
+        def restore_data() -> None:
+            for manifest in secrets:
+                if environment.secrets.create(manifest):
+                    session.terminal.warn(sanitize(f"restored {describe_secret(manifest)}"))
+            if origin.buckets:
+                _restore_objects(session, args, backup, environment)
+
         try:
-            _restore_objects(session, args, backup, environment)
-        except cluster_storage.StorageMissing as error:
+            restore_data()
+        except (cluster_storage.StorageMissing, NotFound) as error:
             session.terminal.warn(f"{error.message}\nthe environment must be restored first")
             if not args.dry_run:
                 environment.control_plane.start()
                 _refresh_stack(session, args)
-                _restore_objects(session, args, backup, environment)
+                restore_data()
             return
     if not args.dry_run:
         _refresh_stack(session, args)
+
+
+def _select_secrets(
+    session: Session, args: argparse.Namespace, backup: Backup, environment: _Environment
+) -> list[Manifest]:
+    """List the backup's secrets, and return the missing ones if the user agrees to restore them."""
+    console, missing = session.terminal, []
+    if not args.include_secrets:
+        if backup.secrets:
+            console.warn("  its Secrets and API tokens are restored only with --include-secrets")
+        return []
+    if not backup.secrets:
+        raise usage_error(f"{args.file} was written without --include-secrets; omit the flag")
+    for manifest in decrypt_secrets(backup.secrets, session.passphrase):
+        exists = environment.secrets.exists(manifest)
+        missing += [] if exists else [manifest]
+        console.warn(
+            f"  {sanitize(describe_secret(manifest))} {'exists, and is kept' if exists else 'is to be added'}"
+        )
+    if args.dry_run or not missing:
+        return []
+    _confirm(console, args, "the secrets", "They include any that were deleted or revoked after the backup.")
+    return missing
 
 
 def _check_origin(saved: Origin, current: Origin) -> None:
@@ -198,7 +271,7 @@ def _restore_objects(
         if args.dry_run:
             return
         if missing or changed:
-            _confirm(console, args)
+            _confirm(console, args, "the storage", _STORAGE_WARNING)
             try:
                 console.warn("stopping the control plane …")
                 control_plane.stop()
@@ -207,7 +280,7 @@ def _restore_objects(
             except BaseException:
                 console.warn(
                     "the restore is unfinished, and the control plane stays stopped\n"
-                    f"  to continue: kn-lambda env restore --from {shlex.quote(str(args.file))}"
+                    f"  to continue: {_format_restore_command(args)}"
                 )
                 raise
             console.warn(f"restored {_describe(missing + changed)}")
@@ -223,17 +296,14 @@ def _compare(backup: Backup, buckets: Buckets) -> tuple[list[Entry], list[Entry]
     )
 
 
-def _confirm(console: terminal.Terminal, args: argparse.Namespace) -> None:
+def _confirm(console: terminal.Terminal, args: argparse.Namespace, subject: str, warning: str) -> None:
     if args.yes:
         return
-    console.warn(
-        "The control plane is stopped during the restore. The functions in the backup lose all later "
-        "changes.\nTo keep a copy of those, first run `kn-lambda env backup` with another file."
-    )
+    console.warn(warning)
     if not console.interactive:
         raise usage_error("cannot ask for confirmation without a terminal; use --yes")
-    if console.ask("Restore the backup? [y/N] ").lower() not in ("y", "yes"):
-        raise usage_error("the storage was not changed")
+    if console.ask(f"Restore {subject}? [y/N] ").lower() not in ("y", "yes"):
+        raise usage_error(f"the restore of {subject} was declined")
 
 
 def _refresh_stack(session: Session, args: argparse.Namespace) -> None:

@@ -33,6 +33,7 @@ class Origin:
     environment: str
     namespace: str
     buckets: list[str]
+    """Empty if the storage is outside the cluster. The backup then has only secrets."""
     cluster: str
     """Address of the API server. It is only displayed, because a backup can move to another cluster."""
     release: str
@@ -53,7 +54,15 @@ class Entry:
     """The object's metadata, as parameters of PutObject."""
 
 
-_Record = TypeVar("_Record", Origin, Entry)
+@dataclass(frozen=True, kw_only=True)
+class EncryptedSecrets:
+    """Kubernetes objects as a JSON list, encrypted like a secret of a stack."""
+
+    salt: str
+    ciphertext: str
+
+
+_Record = TypeVar("_Record", Origin, Entry, EncryptedSecrets)
 
 
 class Writer:
@@ -62,6 +71,7 @@ class Writer:
     def __init__(self, archive: zipfile.ZipFile) -> None:
         self._archive = archive
         self.entries: list[Entry] = []
+        self.secrets: EncryptedSecrets | None = None
 
     def add(self, bucket: str, key: str, headers: dict[str, Any], content: IO[bytes]) -> None:
         """Append an object."""
@@ -80,6 +90,7 @@ class Backup:
     origin: Origin
     entries: list[Entry]
     archive: zipfile.ZipFile
+    secrets: EncryptedSecrets | None = None
 
     def open(self, entry: Entry) -> IO[bytes]:
         """Return an object's content. Several threads can read at the same time."""
@@ -97,6 +108,8 @@ def write_backup(path: Path, origin: Origin) -> Iterator[Writer]:
                 with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
                     yield (writer := Writer(archive))
                     manifest = {"format": FORMAT, "version": FORMAT_VERSION, **vars(origin)}
+                    if writer.secrets:
+                        manifest["secrets"] = vars(writer.secrets)
                     objects = [vars(entry) for entry in writer.entries]
                     archive.writestr(MANIFEST, json.dumps({**manifest, "objects": objects}))
                 file.flush()
@@ -135,7 +148,9 @@ def _load(path: Path, archive: zipfile.ZipFile) -> Backup:
             f"{path} has format version {manifest['version']}, but this release reads versions up to "
             f"{FORMAT_VERSION}; upgrade kn-lambda to {manifest['release']} or newer"
         )
-    backup = Backup(_parse(Origin, manifest), [_parse(Entry, item) for item in manifest["objects"]], archive)
+    entries = [_parse(Entry, item) for item in manifest["objects"]]
+    secrets = _parse(EncryptedSecrets, manifest["secrets"]) if "secrets" in manifest else None
+    backup = Backup(_parse(Origin, manifest), entries, archive, secrets)
     for entry in backup.entries:
         if entry.bucket not in backup.origin.buckets:
             raise ValueError(f"{entry.bucket} is not one of its buckets")

@@ -572,6 +572,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             None,
             dest="backup",
         ),
+        _switch("--include-secrets", "with --from, also restore the Secrets and API tokens that are missing"),
         _dry_run("show which functions can be restored, and how, without changing anything"),
         _YES,
         *_CLUSTER,

@@ -38,7 +38,7 @@ _OWN_SUBCOMMANDS: Final = {
     "new": "create an environment's project folder",
     "doctor": "check that a cluster meets a stack's requirements",
     "test": "test an environment with a temporary function",
-    "backup": "write the objects of the in-cluster storage to a file",
+    "backup": "write the in-cluster storage, and optionally the secrets, to a file",
     "restore": "restore all functions after a loss",
 }
 _PYTHON: Final = (sys.executable, "-P", "-m")

@@ -39,6 +39,8 @@ def restore(args: Namespace, output: Output) -> int:
     """
     if args.backup is not None:
         return _restore_backup(args, output)
+    if args.include_secrets:
+        raise CommandError("--include-secrets needs a backup; add --from FILE", Exit.USAGE_ERROR)
     try:
         return _restore_functions(args, output)
     except UnreachableError as error:
@@ -80,6 +82,7 @@ def _restore_backup(args: Namespace, output: Output) -> int:
 
 def _forwarded_flags(args: Namespace) -> list[str]:
     flags = {"--yes": args.yes, "--no-input": args.no_input, "--dry-run": args.plan}
+    flags["--include-secrets"] = args.include_secrets
     return [flag for flag, is_set in flags.items() if is_set]
 
 

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import boto3
 import pytest
 
+from automation.adapters.kubernetes.token_storage import CONFIG_MAP, DOCUMENT_KEY
 from components.manifests import stores
 from kn_lambda.environment_project import write_project
 from tests import minio
@@ -31,6 +32,7 @@ namespaces = [Namespace(name, metadata={{"name": name}}) for name in ("own", "ow
 options = pulumi.ResourceOptions(depends_on=namespaces)
 metadata = {{"name": "storage", "namespace": "own-stores"}}
 Secret("key", options, metadata=metadata, string_data={{"credential": {minio.SECRET!r}}})
+Secret("declared", options, metadata={{"name": "declared", "namespace": "own"}})
 variables = {{
     "ENVIRONMENT": config.get("environment") or "dev",
     "AWS_REGION": "us-east-1",
@@ -75,10 +77,10 @@ def run(empty_cluster, s3, tmp_path):
     env |= {"PULUMI_BACKEND_URL": f"file://{tmp_path}", "PULUMI_CONFIG_PASSPHRASE": "test"}
     env["PATH"] = f"{kubectl.parent}:{os.defpath}"
 
-    def run(line, status=0):
+    def run(line, status=0, **variables):
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         command = [sys.executable, "-m", *line.split()]
-        result = subprocess.run(command, cwd=project, env=env, text=True, check=False, **streams)
+        result = subprocess.run(command, cwd=project, env=env | variables, text=True, check=False, **streams)
         assert result.returncode == status, result.stdout
         return result.stdout
 
@@ -129,6 +131,7 @@ def test_restore_needs_consent_and_continues_after_a_failure(run, s3, empty_clus
 
     assert "1  changed since the backup" in run("kn_lambda env restore --from b.zip --dry-run")
     assert "use --yes" in run("kn_lambda env restore --from b.zip", 2)
+    assert "was written without" in run("kn_lambda env restore --from b.zip --include-secrets --yes", 2)
     assert read_objects(s3) == {"record": b"new", "later": b"new"}
     assert empty_cluster.call(DEPLOYMENT)["metadata"]["generation"] == 1
 
@@ -150,3 +153,48 @@ def test_restore_needs_consent_and_continues_after_a_failure(run, s3, empty_clus
     assert "it has the environment 'dev'" in run("kn_lambda env restore --from b.zip --yes", 2)
     run("engine config set storageEndpoint http://127.0.0.1:1")
     assert "does not run its storage in the cluster" in run("kn_lambda env backup other.zip", 2)
+
+
+@pytest.mark.parametrize(
+    "config", ["", "--config storageEndpoint=http://127.0.0.1:1"], ids=["in-cluster", "s3"]
+)
+def test_restores_only_missing_secrets_and_only_on_request(run, empty_cluster, config):
+    namespace, restore = "/api/v1/namespaces/own", "restore --from b.zip --include-secrets"
+    secrets, tokens = f"{namespace}/secrets", f"{namespace}/configmaps/{CONFIG_MAP}"
+
+    def read_values():
+        values = {item["metadata"]["name"]: item.get("data") for item in empty_cluster.call(secrets)["items"]}
+        return values | {"tokens": empty_cluster.call(tokens)["data"]}
+
+    run(f"engine up --yes {config}")
+    old, new = {"key": "b2xk"}, {"key": "bmV3"}
+    for name, annotations in {
+        "lost": {},
+        "rotated": {},
+        "tls": {"cert-manager.io/certificate-name": "a"},
+    }.items():
+        empty_cluster.call(secrets, {"metadata": {"name": name, "annotations": annotations}, "data": old})
+    empty_cluster.call(
+        f"{namespace}/configmaps", {"metadata": {"name": CONFIG_MAP}, "data": {DOCUMENT_KEY: "{}"}}
+    )
+    assert "2 Secrets and the API tokens" in run("kn_lambda env backup b.zip --include-secrets")
+    empty_cluster.delete(f"{secrets}/tls")
+    saved = read_values()
+    empty_cluster.delete(f"{secrets}/lost")
+    empty_cluster.merge(f"{secrets}/rotated", {"data": new})
+    empty_cluster.merge(tokens, {"data": {DOCUMENT_KEY: ""}})
+    changed = read_values()
+
+    assert "the Secret lost is to be added" in run(f"kn_lambda env {restore} --dry-run")
+    assert "use --yes" in run(f"installer {restore}", 2)
+    assert "does not decrypt" in run(f"installer {restore} --yes", 2, PULUMI_CONFIG_PASSPHRASE="wrong")
+    assert "--include-secrets" in run("installer restore --from b.zip --yes", 2 if config else 0)
+    assert read_values() == changed
+
+    assert "the Secret rotated exists, and is kept" in run(f"installer {restore} --yes")
+    assert read_values() == changed | {"lost": old}
+
+    empty_cluster.delete(namespace)
+    eventually(lambda: not empty_cluster.exists(namespace), seconds=120)
+    assert "environment must be restored first" in run(f"installer {restore} --yes")
+    assert read_values() == saved

@@ -12,7 +12,10 @@ import boto3
 import pytest
 
 from engine.cli.exit_codes import CliError
+from engine.errors import IncorrectPassphrase
+from engine.state.encryption import new_state
 from installer.backup_file import MANIFEST, Origin, read_backup, write_backup
+from installer.backup_secrets import decrypt_secrets, encrypt_secrets
 from installer.buckets import Buckets
 from tests import minio
 
@@ -77,7 +80,7 @@ def storage(tmp_path):
 def test_reads_version_1_and_ignores_unknown_fields(path):
     path.write_bytes(make_archive(added_later=True))
     with read_backup(path) as backup, backup.open(backup.entries[0]) as content:
-        assert (backup.origin, content.read()) == (ORIGIN, b"x")
+        assert (backup.origin, content.read(), backup.secrets) == (ORIGIN, b"x", None)
 
 
 @pytest.mark.parametrize(
@@ -152,3 +155,20 @@ def test_backup_follows_changes_after_its_first_listing(storage, path, monkeypat
         buckets.save(writer)
 
     assert [entry.key for entry in writer.entries] == ["added"]
+
+
+@pytest.mark.usefixtures("fast_keys")
+def test_secrets_open_only_with_the_stacks_passphrase(path):
+    objects, salt = [{"metadata": {"name": "api-key"}}], new_state("right")
+    with write_backup(path, ORIGIN) as writer:
+        writer.secrets = encrypt_secrets(objects, "right", salt)
+
+    with read_backup(path) as backup:
+        assert b"api-key" not in backup.archive.read(MANIFEST)
+        assert decrypt_secrets(backup.secrets, "right") == objects
+        with pytest.raises(CliError, match="does not decrypt the backup's secrets"):
+            decrypt_secrets(backup.secrets, "wrong")
+    with pytest.raises(IncorrectPassphrase):
+        encrypt_secrets(objects, "mistyped", salt)
+    with pytest.raises(CliError, match="passphrase is empty"):
+        encrypt_secrets(objects, "", new_state(""))
