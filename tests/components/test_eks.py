@@ -30,7 +30,6 @@ CORRECTIONS = {
     "platform-registry-functions-lifecycle": "delete",
     "platform-registry-service-lifecycle": "delete",
     "platform-registry-cache-lifecycle": "update",
-    "platform-observability-rules": "update",
     "platform-roles-service-policy": "update",
     "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
     "platform-service-deployment": "update",  # the version
