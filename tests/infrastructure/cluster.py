@@ -11,7 +11,7 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 
-from tests.infrastructure import containers, control_plane, host, node, policies
+from tests.infrastructure import containers, control_plane, host, node, policies, workers
 from tests.infrastructure.commands import SetupError, report, require_root
 from tests.infrastructure.layout import API_PORT, Layout
 from tests.infrastructure.processes import Supervisor
@@ -66,6 +66,7 @@ def _remove(layout: Layout, supervisor: Supervisor) -> None:
     has_node = layout.kubelet_config.exists()
     if has_node:
         require_root("remove a node")
+        workers.remove_all(layout)
     for name in reversed(COMPONENTS):
         supervisor.stop(name, grace_seconds=2)  # their state is discarded anyway
     if has_node:
@@ -96,6 +97,8 @@ def main() -> None:
     start = commands.add_parser("up", help="start the cluster, wait for it, and print its kubeconfig's path")
     start.add_argument("--node", action="store_true", help="also run pods and an image registry; needs root")
     start.add_argument("--policies", action="store_true", help="also enforce NetworkPolicies; implies --node")
+    for name, text in (("boot", "add or restart a further node"), ("power-off", "make a further node fail")):
+        commands.add_parser(name, help=text).add_argument("number", type=int, choices=range(2, 10))
     commands.add_parser("down", help="stop the cluster and delete its data")
     commands.add_parser("status", help="list the components and their pids")
     commands.add_parser("kubeconfig", help="print the path of the administrator's kubeconfig")
@@ -103,6 +106,11 @@ def main() -> None:
     try:
         if arguments.command == "up":
             up(layout, with_node=arguments.node, with_policies=arguments.policies)
+        if arguments.command == "boot":
+            up(layout, with_policies=True)
+            workers.Worker(layout, arguments.number).boot()
+        if arguments.command == "power-off":
+            workers.Worker(layout, arguments.number).power_off()
         if arguments.command == "down":
             down(layout)
         else:

@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 
 from tests.infrastructure.commands import run, succeeds
-from tests.infrastructure.layout import BRIDGE, HOST_IP, POD_CIDR, SERVICE_CIDR, Layout
+from tests.infrastructure.layout import BRIDGE, CLUSTER_CIDR, HOST_IP, POD_CIDR, SERVICE_CIDR, Layout
 from tests.infrastructure.processes import read_boot_id
 
 _RULE_COMMENT = "kube-testcluster"
@@ -38,7 +38,7 @@ def configure(layout: Layout) -> None:
         run("ip", "address", "add", f"{HOST_IP}/32", "dev", "lo")
     # Without a rule from kube-proxy, a packet for a Service address would follow the default route.
     add_rule("mangle", f"POSTROUTING -d {SERVICE_CIDR} -j DROP")
-    add_rule("nat", f"POSTROUTING -s {POD_CIDR} ! -d {POD_CIDR} -j MASQUERADE")
+    add_rule("nat", f"POSTROUTING -s {POD_CIDR} ! -d {CLUSTER_CIDR} -j MASQUERADE")
     # The kubelet and the registry have no authentication, and Linux accepts an address of lo on any
     # interface. Each rule is inserted at the top, so the exceptions come last.
     add_rule("mangle", f"INPUT -d {HOST_IP} -j DROP")

@@ -1,4 +1,4 @@
-"""Imports images into the node's containerd."""
+"""Imports images into the containerd of each node."""
 
 import hashlib
 import io
@@ -54,7 +54,8 @@ def import_layers(
     with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
         archive.write(create_archive(files))
         archive.flush()
-        _ctr(layout, "images", "import", archive.name)
+        for home in (layout.home, *layout.home.glob("workers/*")):
+            _ctr(Layout(home), "images", "import", archive.name)
 
 
 def list_images(layout: Layout) -> list[str]:

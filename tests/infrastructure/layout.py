@@ -12,6 +12,8 @@ HOST_IP: Final = "10.200.0.1"
 API_PORT: Final = 6443
 REGISTRY: Final = f"{HOST_IP}:5000"
 POD_CIDR: Final = "10.244.0.0/24"
+CLUSTER_CIDR: Final = "10.244.0.0/16"
+"""The pods of all nodes."""
 SERVICE_CIDR: Final = "10.96.0.0/16"
 API_SERVICE_IP: Final = "10.96.0.1"
 DNS_IP: Final = "10.96.0.10"

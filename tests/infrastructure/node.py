@@ -11,7 +11,7 @@ from tests.infrastructure.processes import Supervisor
 
 COMPONENTS = ("containerd", "registry", "kube-scheduler", "kubelet", "kube-proxy")
 _CNI_PLUGINS = "/usr/lib/cni"
-_PAUSE_IMAGE = "localhost/pause:1"
+PAUSE_IMAGE = "localhost/pause:1"
 _PAUSE_SOURCE = """package main
 
 import (
@@ -41,7 +41,7 @@ def prepare(layout: Layout) -> None:
     )
     debian.unpack({"containerd": "containerd", "docker-registry": "docker-registry"}, layout.home / "debian")
     kubernetes_binaries.provide(layout, ["kube-scheduler", "kubelet", "kube-proxy"])
-    go.build_source(_pause_program(layout), _PAUSE_SOURCE, layout.home / "pause")
+    go.build_source(pause_program(layout), _PAUSE_SOURCE, layout.home / "pause")
 
 
 def start(layout: Layout, supervisor: Supervisor) -> None:
@@ -54,8 +54,8 @@ def start(layout: Layout, supervisor: Supervisor) -> None:
     supervisor.start("containerd", "containerd", "--config", layout.home / "containerd.toml")
     supervisor.start("registry", "docker-registry", "serve", layout.home / "registry.yml")
     supervisor.wait_until("containerd", lambda: cri.is_ready(layout.containerd_socket))
-    if _PAUSE_IMAGE not in images.list_images(layout):
-        images.import_program(layout, _PAUSE_IMAGE, _pause_program(layout))
+    if PAUSE_IMAGE not in images.list_images(layout):
+        images.import_program(layout, PAUSE_IMAGE, pause_program(layout))
     kubeconfig, name = f"--kubeconfig={layout.kubeconfig}", f"--hostname-override={NODE_NAME}"
     supervisor.start(
         "kube-scheduler", layout.bin / "kube-scheduler", kubeconfig, "--leader-elect=false", "--secure-port=0"
@@ -101,7 +101,7 @@ def _is_schedulable(layout: Layout) -> bool:
     return conditions.get("Ready") == "True" and not node["spec"].get("taints")
 
 
-def _pause_program(layout: Layout) -> Path:
+def pause_program(layout: Layout) -> Path:
     return layout.home / "pause" / "rootfs" / "pause"
 
 
@@ -120,7 +120,7 @@ state = "{layout.run}/containerd"
 [plugins."io.containerd.internal.v1.opt"]
   path = "{layout.home}/containerd/opt"
 [plugins."io.containerd.grpc.v1.cri"]
-  sandbox_image = "{_PAUSE_IMAGE}"
+  sandbox_image = "{PAUSE_IMAGE}"
   restrict_oom_score_adj = true
   netns_mounts_under_state_dir = true
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
