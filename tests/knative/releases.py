@@ -8,7 +8,9 @@ import os
 from pathlib import Path
 
 from components.knative_versions import PINNED_VERSION, load_releases
-from components.operator_releases import CERT_MANAGER, INSTALLABLE
+from components.operator_releases import INSTALLABLE
+from tests import external_data
+from tests.cluster.release_mirror import make_definition
 from tests.knative import manifests
 from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
@@ -17,7 +19,6 @@ from tests.knative.programs import CLUSTER_OPERATOR, OPERATOR, TOPOLOGY_OPERATOR
 EVENTING_RABBITMQ_FOLDER = Path(os.environ.get("EVENTING_RABBITMQ") or "/nonexistent")
 """Has eventing-rabbitmq's programs, and `rabbitmq-broker.yaml`."""
 
-_CERT_MANAGER = Module("github.com/cert-manager/cert-manager", INSTALLABLE[CERT_MANAGER].release)
 _PLACEHOLDER_ACCOUNT = "knative-operator-fake"
 
 
@@ -49,7 +50,13 @@ def read_release_files(installer: Installer) -> dict[str, list[Manifest]]:
 
 
 def read_cert_manager_definitions() -> list[Manifest]:
-    return manifests.read(_CERT_MANAGER.download() / "deploy" / "crds")
+    """Return the CRDs of the test data, and stand-ins for the kinds that are only listed."""
+    files = sorted(external_data.require(external_data.CRDS).glob("cert-manager-*.yaml"))
+    return [
+        *(manifest for file in files for manifest in manifests.parse(file.read_text())),
+        make_definition("cert-manager.io/v1", "CertificateRequest"),
+        *(make_definition("acme.cert-manager.io/v1", kind) for kind in ("Challenge", "Order")),
+    ]
 
 
 def read_rabbitmq_operator(installer: Installer, module: Module) -> list[Manifest]:
