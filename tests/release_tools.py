@@ -35,11 +35,12 @@ STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
         _prepare_api_server,
         build_webhook,
         flux.build_notification_controller,
-        mirrors.build_gateway,
+        mirrors.build_storage,
     ),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
     Tier.NODE: (_prepare_node, _build_pulumi),
-    Tier.KNATIVE: (_prepare_node, mirrors.build_programs),
+    Tier.KNATIVE: (_prepare_node, mirrors.build_programs, mirrors.build_storage),
+    Tier.PRODUCTION: (_prepare_node, mirrors.build_programs),
     Tier.ALERTS: (_prepare_node, build_kube_state_metrics),
 }
 

@@ -23,6 +23,7 @@ class Tier(enum.StrEnum):
     PULUMI = "pulumi"
     NODE = "node"
     KNATIVE = "knative"
+    PRODUCTION = "production"
     ALERTS = "alerts"
     KIND = "kind"
 
@@ -111,7 +112,7 @@ def assign_tier(item: pytest.Item) -> Tier:
     """Return a test's tier. A new test is in the gate, unless one of the rules moves it."""
     markers = {marker.name for marker in item.iter_markers()}
     name = f"{item.path.relative_to(ROOT)}::{item.name}"
-    for tier in (Tier.KIND, Tier.ALERTS, Tier.KNATIVE, Tier.NODE):
+    for tier in (Tier.KIND, Tier.ALERTS, Tier.PRODUCTION, Tier.KNATIVE, Tier.NODE):
         if tier in markers:
             return tier
     if "pulumi" in list_needed_programs(item):

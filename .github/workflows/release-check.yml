@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        run: [extended, pulumi, node, knative, alerts]
+        run: [extended, pulumi, node, knative, production, alerts]
     env:
       RUN: ${{ matrix.run }}
       TOOL_FOLDERS: |

@@ -62,7 +62,11 @@ def _define_secret(certificate: Manifest, authority: Authority) -> Manifest:
         "apiVersion": "v1",
         "kind": "Secret",
         "type": "kubernetes.io/tls",
-        "metadata": {"name": spec["secretName"], "namespace": certificate["metadata"]["namespace"]},
+        "metadata": {
+            "name": spec["secretName"],
+            "namespace": certificate["metadata"]["namespace"],
+            "annotations": {"cert-manager.io/certificate-name": certificate["metadata"]["name"]},
+        },
         "data": {name: base64.b64encode(content).decode() for name, content in files.items()},
     }
 

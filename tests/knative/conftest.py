@@ -36,14 +36,18 @@ from tests.waiting import eventually
 
 
 @pytest.fixture(scope="session")
-def layout(pytestconfig: pytest.Config) -> Iterator[Layout]:
-    """The test cluster with a node and network policies. It is removed unless it was already running."""
+def prerequisites(pytestconfig: pytest.Config) -> None:
     if "knative" not in pytestconfig.option.markexpr:  # a plain `pytest` must not install operators
         pytest.skip("these tests run only with `make test-knative`")
     require_root("run the Knative tests")
     for program in ("go", "micromamba"):
         require_program(program, "run the Knative tests")
     debian.install({tool: tool for tool in TOOLS})
+
+
+@pytest.fixture(scope="session")
+def layout(prerequisites: None) -> Iterator[Layout]:
+    """The test cluster with a node and network policies. It is removed unless it was already running."""
     layout = Layout.from_environment()
     was_running = Supervisor(layout.run).find("kube-apiserver")
     cluster.up(layout, with_policies=True)
@@ -76,7 +80,7 @@ def languages(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Itera
 
 
 @pytest.fixture(scope="session")
-def conda_prefix(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Path:
+def conda_prefix(prerequisites: None, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("conda") / "installed"
     servers.install(folder, "coredns", "minio-server")
     return folder

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from components.manifests.knative import GATEWAY_LABELS
 from tests.cluster.server import Manifest, Server
+from tests.infrastructure.layout import NODE_NAME
 from tests.knative import gateway_server
 from tests.knative.gateway_server import (
     EXTERNAL_SERVICE,
@@ -37,6 +38,7 @@ def define_objects(python_image: str) -> list[Manifest]:
     }
     pod = {
         "serviceAccountName": "controller",  # Knative's account, which may read Secrets and update Ingresses
+        "nodeName": NODE_NAME,  # Unlike Kourier, it cannot finish its requests during a drain.
         "terminationGracePeriodSeconds": 0,
         "containers": [container],
     }

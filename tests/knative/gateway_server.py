@@ -152,8 +152,10 @@ class Proxy(BaseHTTPRequestHandler):
         dropped = _CONNECTION_HEADERS | {name.lower() for name in overrides}
         headers = {name: value for name, value in self.headers.items() if name.lower() not in dropped}
         backend = f"{split['serviceName']}.{split['serviceNamespace']}.svc.cluster.local."
-        connection = http.client.HTTPConnection(backend, split["servicePort"], timeout=600)
+        connection = http.client.HTTPConnection(backend, split["servicePort"], timeout=5)
         try:
+            connection.connect()  # A failed node does not refuse the connection.
+            connection.sock.settimeout(600)
             connection.request(self.command, self.path, body or None, headers | overrides)
             backend_socket, response = connection.sock, connection.getresponse()
             if response.status == 101:

@@ -1,5 +1,7 @@
 """Installs RabbitMQ's cluster operator and topology operator, and a RabbitMQ image made from Debian."""
 
+from pathlib import Path
+
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run
 from tests.infrastructure.layout import CACHE, Layout
@@ -61,6 +63,13 @@ def _without_certificates(objects: list[Manifest]) -> list[Manifest]:
 def provide_server_image(layout: Layout, image: str) -> None:
     if image in images.list_images(layout):
         return
+    archive = provide_server_archive()
+    wrappers = images.create_archive({f"usr/local/bin/rabbitmq{suffix}": _WRAPPER for suffix in _COMMANDS})
+    images.import_layers(layout, image, [archive.read_bytes(), wrappers], "/usr/local/bin/rabbitmq-server")
+
+
+def provide_server_archive() -> Path:
+    """Return the root file system of Debian with RabbitMQ, and build it unless it is cached."""
     archive = CACHE / f"rabbitmq-{_SUITE}.tar"
     if not archive.exists():
         report("building the RabbitMQ image (cached for later runs)")
@@ -68,5 +77,4 @@ def provide_server_image(layout: Layout, image: str) -> None:
         partial = archive.with_suffix(".partial")
         run("mmdebstrap", "--variant=essential", "--include=rabbitmq-server", "--format=tar", _SUITE, partial)
         partial.replace(archive)
-    wrappers = images.create_archive({f"usr/local/bin/rabbitmq{suffix}": _WRAPPER for suffix in _COMMANDS})
-    images.import_layers(layout, image, [archive.read_bytes(), wrappers], "/usr/local/bin/rabbitmq-server")
+    return archive

@@ -4,7 +4,7 @@ The installation differs from a user's only where this machine cannot run it:
 
 - Images, release files and Python packages come from mirrors (`mirror_keys`). The images are built from the
   makers' sources, or from Debian's packages. RabbitMQ's cluster operator is an older release.
-- Requests are reduced, and scans are off (`_SMALL_MACHINE`). The operators' containers have no limits,
+- Requests are reduced, and scans are off (`SMALL_MACHINE`). The operators' containers have no limits,
   liveness probes or leader election (`manifests.shrink`).
 - The capacity check is told that the cluster adds nodes, because it counts Knative's published requests.
 - Kourier, cert-manager's controllers and RabbitMQ's startup probe are stand-ins.
@@ -21,7 +21,7 @@ from components.manifests.service_image import BASE_IMAGE
 from tests.cluster.server import Server
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
 from tests.knative import cert_manager
-from tests.knative.conftest import layout, pytest_itemcollected, server  # noqa: F401
+from tests.knative.conftest import conda_prefix, layout, prerequisites, pytest_itemcollected, server  # noqa: F401
 from tests.knative.installer import Installer
 from tests.knative_install import mirrors
 from tests.knative_install.workstation import Workstation
@@ -32,7 +32,7 @@ from tests.registries import serving
 
 MIRROR = f"{REGISTRY}/{RUN_PREFIX}"
 DURABLE_SDK = f"aws-durable-execution-sdk-python=={version('aws-durable-execution-sdk-python')}\n"
-_SMALL_MACHINE = {
+SMALL_MACHINE = {
     "scanImage": "none",
     "operatorsRequestsMillicores": "20",
     "buildRequestsMillicores": "100",
@@ -56,6 +56,7 @@ def python_image(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> It
 def empty_cluster(
     layout: Layout,  # noqa: F811
     server: Server,  # noqa: F811
+    conda_prefix: Path,  # noqa: F811
     python_image: str,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Server]:
@@ -78,10 +79,8 @@ def empty_cluster(
             "metadata": {"name": "cluster-autoscaler-status", "namespace": "kube-system"},
         },
     ]
-    programs = tmp_path_factory.mktemp("conda") / "installed"
-    servers.install(programs, "coredns")
     Installer(layout).apply(objects)
-    with servers.resolving(server, python_image, programs), cert_manager.issuing(server):
+    with servers.resolving(server, python_image, conda_prefix), cert_manager.issuing(server):
         yield server
 
 
@@ -97,20 +96,26 @@ def _define_volume(folder: Path) -> dict:
 
 
 @pytest.fixture(scope="session")
+def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
+    """The files of a package index for the control plane and for durable functions."""
+    sdk = tmp_path_factory.mktemp("requirements") / "sdk.txt"
+    sdk.write_text(DURABLE_SDK)
+    return download_wheels(sdk, tmp_path_factory.mktemp("wheels")) | download_wheels(
+        ROOT / "requirements" / "service.txt", tmp_path_factory.mktemp("wheels"), "--no-deps"
+    )
+
+
+@pytest.fixture(scope="session")
 def mirror_keys(
     layout: Layout,  # noqa: F811
     python_image: str,
+    wheels: dict[str, bytes],
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[dict[str, str]]:
     """The stack keys that replace GitHub, the image registries and PyPI."""
     installer, releases = Installer(layout, MIRROR), tmp_path_factory.mktemp("releases")
     mirrors.write_release_files(installer, releases, python_image)
     mirrors.import_images(installer)
-    sdk = tmp_path_factory.mktemp("requirements") / "sdk.txt"
-    sdk.write_text(DURABLE_SDK)
-    wheels = download_wheels(sdk, tmp_path_factory.mktemp("wheels")) | download_wheels(
-        ROOT / "requirements" / "service.txt", tmp_path_factory.mktemp("wheels"), "--no-deps"
-    )
     with serving(tmp_path_factory.mktemp("packages"), HOST_IP) as registries:
         registries.files |= {path.lower(): data for path, data in wheels.items()}
         yield {
@@ -122,8 +127,8 @@ def mirror_keys(
 
 
 @pytest.fixture(scope="session")
-def workstation(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Workstation:  # noqa: F811
-    return Workstation(tmp_path_factory.mktemp("home"), layout.kubeconfig)
+def workstation(prerequisites: None, tmp_path_factory: pytest.TempPathFactory) -> Workstation:  # noqa: F811
+    return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig)
 
 
 @pytest.fixture(scope="module")
@@ -131,7 +136,8 @@ def installation(
     workstation: Workstation, empty_cluster: Server, mirror_keys: dict[str, str], chosen_keys: dict[str, str]
 ) -> Iterator[str]:
     """The output of the first `env up`. Afterwards, `env destroy` must leave only the stores' volumes."""
-    yield workstation.install(_SMALL_MACHINE | mirror_keys | chosen_keys)
+    mirrors.import_store_images(Installer(Layout.from_environment(), MIRROR))
+    yield workstation.install(SMALL_MACHINE | mirror_keys | chosen_keys)
     workstation.run("env", "destroy", "--yes")
     claims = empty_cluster.call("/api/v1/persistentvolumeclaims")["items"]
     assert sorted(claim["metadata"]["name"] for claim in claims) == ["registry", "storage"]

@@ -40,13 +40,8 @@ _REGISTRY_FILES = {
 }
 
 
-def build_gateway() -> Path:
-    """Return the program of the in-cluster storage."""
-    return programs.build_command(VERSITYGW, "versitygw")
-
-
 def build_programs() -> None:
-    """Build the programs of all images, without a cluster. They include those of tests/knative."""
+    """Build the programs of all images except the stores'. They include those of tests/knative."""
     _build_knative(SERVING)
     if (releases.EVENTING_RABBITMQ_FOLDER / "rabbitmq-broker.yaml").exists():
         _build_knative(EVENTING, _STARTED_EVENTING_WORKLOADS)
@@ -55,7 +50,10 @@ def build_programs() -> None:
     for module in (CLUSTER_OPERATOR, TOPOLOGY_OPERATOR):
         programs.build(module, "cmd", rabbitmq.name_operator(module))
     programs.build_command(kaniko.KANIKO, "executor")
-    build_gateway()
+
+
+def build_storage() -> Path:
+    return programs.build_command(VERSITYGW, "versitygw")
 
 
 def write_release_files(installer: Installer, folder: Path, python_image: str) -> None:
@@ -78,15 +76,19 @@ def write_release_files(installer: Installer, folder: Path, python_image: str) -
 
 
 def import_images(installer: Installer) -> None:
-    """Import the images that the stack itself names: Serving, RabbitMQ, Kaniko and the stores."""
+    """Import the images that the stack itself names: Serving, RabbitMQ and Kaniko."""
     layout = installer.layout
     _import_knative(installer, SERVING)
     rabbitmq.provide_server_image(layout, _name(installer, NEW_RABBITMQ_IMAGE))
     kaniko.import_executor(layout, _name(installer, EXECUTOR_IMAGE))
-    storage = {"usr/local/bin/versitygw": build_gateway().read_bytes()}
+
+
+def import_store_images(installer: Installer) -> None:
+    """Import the images of the in-cluster registry and storage."""
+    storage = {"usr/local/bin/versitygw": build_storage().read_bytes()}
     layers = [_read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
     for image in stores.IMAGES.values():  # only the registry's pod uses the entry point
-        images.import_layers(layout, _name(installer, image), layers, "/entrypoint")
+        images.import_layers(installer.layout, _name(installer, image), layers, "/entrypoint")
 
 
 def _import_knative(installer: Installer, module: Module, workloads: tuple[str, ...] = ()) -> None:

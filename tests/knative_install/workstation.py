@@ -20,15 +20,15 @@ class Workstation:
         (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
         self.home, self._programs = home, installed.packages.parents[2] / "bin"
         self._env = {"HOME": str(home), "PATH": str(self._programs), "KUBECONFIG": str(kubeconfig)}
-        self._context = active_context(Source(str(kubeconfig)))
 
-    def install(self, keys: dict[str, str]) -> str:
+    def install(self, keys: dict[str, str], *arguments: str) -> str:
         """Run the first `env up`, and return its output."""
         flags = [f"--config={key}={value}" for key, value in keys.items()]
-        return self.run("env", "up", "--yes", f"--kube-context={self._context}", *flags)
+        context = active_context(Source(self._env["KUBECONFIG"]))
+        return self.run("env", "up", "--yes", f"--kube-context={context}", *flags, *arguments)
 
-    def run(self, *arguments: str) -> str:
-        """Run a command that must succeed, in the project's folder if it exists. Return all its output."""
+    def run(self, *arguments: str, check: bool = True) -> str:
+        """Run a command in the project's folder if it exists. Return all its output."""
         started_at, project = time.monotonic(), self.home / "platform"
         with subprocess.Popen(
             [self._programs / "kn-lambda", *arguments],
@@ -41,7 +41,7 @@ class Workstation:
         ) as process:
             lines = [print(line, end="", flush=True) or line for line in process.stdout]  # noqa: T201
         print(f"[kn-lambda {' '.join(arguments[:3])}: {time.monotonic() - started_at:.0f} s]")  # noqa: T201
-        assert process.returncode == 0, "".join(lines)
+        assert process.returncode == 0 or not check, "".join(lines)
         return "".join(lines)
 
     def query(self, *arguments: str) -> Any:

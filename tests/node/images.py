@@ -78,6 +78,19 @@ class Images:
     scanner: str
 
 
+def provide_python_archive() -> Path:
+    """Return the root file system of Debian with Python, and build it unless it is cached."""
+    archive = CACHE / f"python-{SUITE}-{zlib.crc32(_PACKAGES.encode()):x}.tar"
+    if not archive.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        partial = archive.with_suffix(".partial.tar")
+        options = ["--quiet", "--variant=essential", f"--include={_PACKAGES}"]
+        variables = {**os.environ, "SOURCE_DATE_EPOCH": "0"}
+        subprocess.run(["mmdebstrap", *options, SUITE, partial], check=True, env=variables)
+        partial.replace(archive)
+    return archive
+
+
 class Builder:
     """buildah, with a store of its own in a folder. The Debian base is cached between runs."""
 
@@ -206,15 +219,7 @@ class Builder:
 
     def _base(self) -> str:
         """Return the id of a Debian image with Python."""
-        archive = CACHE / f"python-{SUITE}-{zlib.crc32(_PACKAGES.encode()):x}.tar"
-        if not archive.exists():
-            CACHE.mkdir(parents=True, exist_ok=True)
-            partial = archive.with_suffix(".partial.tar")
-            options = ["--quiet", "--variant=essential", f"--include={_PACKAGES}"]
-            variables = {**os.environ, "SOURCE_DATE_EPOCH": "0"}
-            subprocess.run(["mmdebstrap", *options, SUITE, partial], check=True, env=variables)
-            partial.replace(archive)
-        return self._import(archive)
+        return self._import(provide_python_archive())
 
     def _import(self, archive: Path) -> str:
         """Return the id of an image with a root file system and this machine's CA certificates."""

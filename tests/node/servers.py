@@ -69,7 +69,11 @@ def resolving(server: Server, image: str, folder: Path) -> Iterator[None]:
     }
     dns = pod("kube-system", "coredns", image, folder, {"dns": container})
     dns["metadata"]["labels"] = {"k8s-app": "kube-dns"}
-    dns["spec"] |= {"serviceAccountName": "coredns", "dnsPolicy": "Default"}
+    dns["spec"] |= {
+        "serviceAccountName": "coredns",
+        "dnsPolicy": "Default",
+        "nodeName": node["metadata"]["name"],
+    }
     dns["spec"]["volumes"].append(config)
     service = _service("kube-system", "kube-dns", {"k8s-app": "kube-dns"}, 53)
     service["spec"]["clusterIP"] = kubelet["clusterDNS"][0]

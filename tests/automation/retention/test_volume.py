@@ -91,10 +91,10 @@ class GatewayWorld(StorageWorld):
 @contextlib.contextmanager
 def run_gateway(buckets, address):
     """Run the command of the storage's container."""
-    from tests.knative_install.mirrors import build_gateway  # slow to import
+    from tests.knative_install.mirrors import build_storage  # slow to import
 
     (program := buckets.parents[1] / "versitygw").unlink(missing_ok=True)
-    program.symlink_to(build_gateway())
+    program.symlink_to(build_storage())
     variables = {"VGW_PORT": address, "ROOT_ACCESS_KEY": "local", "ROOT_SECRET_KEY": "local-secret"}
     variables |= {"PATH": f"{program.parent}:{os.environ['PATH']}", "AWS_EC2_METADATA_DISABLED": "true"}
     command = storage_volume.create_command(str(buckets), 10, [CONTEXTS, "state"])
