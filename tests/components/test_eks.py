@@ -77,8 +77,13 @@ class Project:
         return json.loads(self.run("stack", "export"))["deployment"]["resources"]
 
     def list_stateful(self):
+        ignored = {"override": None}  # RabbitMQ's pod template, whose change keeps the volumes
         return {
-            item["urn"]: (item.get("id"), item["inputs"].get("region"), item["inputs"].get("spec"))
+            item["urn"]: (
+                item.get("id"),
+                item["inputs"].get("region"),
+                item["inputs"].get("spec", {}) | ignored,
+            )
             for item in self.list_resources()
             if item["custom"] and item["type"].rpartition(":")[2] in STATEFUL_KINDS
         }
