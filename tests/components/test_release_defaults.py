@@ -57,7 +57,7 @@ def test_only_a_cluster_without_the_key_is_told_to_set_it():
 
 
 def test_upgrade_of_the_cluster_storage_says_what_expires():
-    keys = UNWATCHED | {"stores": "cluster"}
+    keys = UNWATCHED | {"stores": "cluster", "storageEndpoint": ""}
     (_, warning) = environment(**keys).warnings
 
     assert "after 7 days" in warning

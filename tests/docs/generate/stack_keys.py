@@ -117,7 +117,7 @@ SECTIONS = (
     ),
     Section(
         "Cold starts",
-        "function(KeepWarm|Limits|Tmp)",
+        "function(KeepWarm|Limits|SafeToEvict|Tmp)",
         "See [Reduce cold starts](../guides/scaling.md#reduce-cold-starts-in-an-environment) for their "
         "cost and their limits.",
     ),
@@ -154,7 +154,7 @@ SECTIONS = (
     ),
     Section(
         "Control plane",
-        "service(Image|Replicas|Max|Requests|Limits|Log|Passphrase|Console|Host|Source)",
+        "service(Image|Priority|Replicas|Max|Requests|Limits|Log|Passphrase|Console|Host|Source)",
         "The control plane is the Deployment `knative-lambda-builder`. In `local`, it is a process.",
     ),
     Section(

@@ -204,7 +204,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="5m",
         summary="The volume of the {{ $labels.persistentvolumeclaim }} has only "
         "{{ $value | humanizePercentage }} of its bytes or inodes free.",
-        command="kn-lambda env doctor",
+        command="kn-lambda doctor",
     )
     # Without these external metrics, other alerts could never fire.
     cluster = {
