@@ -341,6 +341,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     )
     rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
     replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)
+    index_repair = IndexRepair(deps.objects, deps.runs, clock, deps.renewals.is_rolling_update)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
@@ -365,7 +366,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             else failure_recorder.INTERVAL_SECONDS,
         ),
         PeriodicTask("invocation history", automation.records.store_histories, HISTORY_SECONDS),
-        PeriodicTask("index repair", IndexRepair(deps.objects, deps.runs, clock).run_once, REPAIR_SECONDS),
+        PeriodicTask("index repair", index_repair.run_once, REPAIR_SECONDS),
         PeriodicTask(RUNS, jobs.run_once, RUN_SECONDS),
         PeriodicTask(
             REPLAY_TESTS,

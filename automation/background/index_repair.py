@@ -18,31 +18,37 @@ from automation.runs.store import RunStore
 REPAIR_SECONDS: Final = 300.0
 _INDEX_DELAY: Final = datetime.timedelta(minutes=2)
 """How long after a failure a replica may store it."""
-_ROLLING_UPDATE: Final = datetime.timedelta(hours=1)
-"""Time after a replica's start by which those of the previous release have stopped."""
 
 
 class IndexRepair:
     """The periodic task."""
 
-    def __init__(self, objects: ObjectStore, runs: RunStore, clock: Callable[[], datetime.datetime]) -> None:
+    def __init__(
+        self,
+        objects: ObjectStore,
+        runs: RunStore,
+        clock: Callable[[], datetime.datetime],
+        is_rolling_update: Callable[[], bool] = lambda: False,
+    ) -> None:
         self._objects = objects
         self._runs = runs
         self._clock = clock
         self._since = clock() - FAILURE_WINDOW
-        self._copy_times = [clock(), clock() + _ROLLING_UPDATE]
+        self._is_rolling_update = is_rolling_update
+        self._may_lack_keys = True
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Return the number of added keys and failures. Raises DependencyUnavailable."""
         now = self._clock()
         added = self._runs.repair_summaries(self._since, should_stop)
         self._since = now - _INDEX_DELAY
-        if self._copy_times and self._copy_times[0] <= now:
+        if self._may_lack_keys:
+            has_older_replicas = self._is_rolling_update()
             for index in (*record.INDEXES.values(), InvocationHistory.INDEX, entries.INDEX):
                 for key in index.find_missing_keys(self._objects):
                     if should_stop():
                         return added
                     self._objects.put(key, b"", "application/json")
                     added += 1
-            del self._copy_times[0]
+            self._may_lack_keys = has_older_replicas
         return added

@@ -16,6 +16,8 @@ from functools import partial
 from typing import Any, Final, TypeVar
 from unittest.mock import patch
 
+from starlette.requests import Request
+
 from automation import assembly
 from automation.app import Automation
 from automation.background.log_collector import LOG_SECONDS
@@ -26,6 +28,7 @@ from benchmarks.storage.environment import Environment
 from benchmarks.storage.pods import Pods
 from kn_common.state_storage.s3 import S3Backend
 from kn_common.system import REAL
+from service.servers.health import Health
 from tests.automation.memory_stores import MemoryScanCursor
 
 FAILURE_INTERVAL: Final = 100
@@ -86,7 +89,8 @@ class Replicas:
             deps.resources.add(deps.pod_logs)
             deps = replace(deps, pod_logs=self._pods, calls=None, task_cursor=cursors.__getitem__)
             self._replicas.append(replica := assembly.assemble(deps))
-            probe = PeriodicTask("readiness probe", partial(_probe, replica), _PROBE_SECONDS)
+            health = Health(replica.ready, survives_outages=True)
+            probe = PeriodicTask("readiness probe", partial(_probe, health), _PROBE_SECONDS)
             replica.periodic_tasks.tasks = tuple(
                 replace(task, run_once=partial(self._run, task.name, task.run_once))
                 for task in filter(selects, (*replica.periodic_tasks.tasks, probe))
@@ -131,5 +135,6 @@ class Replicas:
             return count
 
 
-async def _probe(replica: Automation, _: object) -> int:
-    return len(await replica.ready())
+async def _probe(health: Health, _: object) -> int:
+    request = Request({"type": "http", "headers": [(b"user-agent", b"kube-probe/1.34")]})
+    return (await health._ready(request)).status_code

@@ -76,7 +76,11 @@ class Health:
 
     async def _ready(self, request: Request) -> JSONResponse:
         """Return 200 if the replica should get requests, otherwise 503. Both list each dependency's state."""
-        dependencies = await self._check_dependencies()
+        # Each check costs requests to the storage, and the kubelet reads only the status.
+        is_kubelet = request.headers.get("user-agent", "").startswith("kube-probe/")
+        is_decided = is_kubelet and self._survives_outages and self._has_worked
+        recent = self._states.get(None) if is_decided else None
+        dependencies = recent or await self._check_dependencies()
         is_working = all(state == "ok" for state in dependencies.values())
         self._has_worked |= is_working
         is_ready = not self.draining and (self._has_worked if self._survives_outages else is_working)

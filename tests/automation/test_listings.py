@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+from unittest.mock import Mock
 
 import pytest
 
@@ -76,6 +77,17 @@ async def test_other_tenants_failures_do_not_hide_runs(objects, store):
     runs.close()
     assert ([run.function for run in page.runs], page.after) == ([STAGED, QUIET], "")
     assert (failures[QUIET].count, failures[STAGED].count) == (1, 1)
+
+
+def test_indexes_are_completed_until_the_rolling_update_has_ended(objects, store):
+    is_rolling_update = Mock(side_effect=[True, False])
+    repair, added = IndexRepair(objects, store, lambda: at(9000), is_rolling_update), []
+    store.add([failure(QUIET, 1)])
+    (key,) = objects.keys("runs/tenants/")
+    for _ in range(3):
+        del objects.objects[key]
+        added.append(repair.run_once())
+    assert added == [1, 1, 0]
 
 
 def test_runs_of_an_earlier_release_are_listed_once(objects, store):
