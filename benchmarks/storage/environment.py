@@ -128,7 +128,7 @@ async def start_environment() -> AsyncIterator[Environment]:
         cleanup.enter_context(patch.dict(os.environ, aws))
         variables = {
             **aws,
-            **to_variables(StorageSettings, endpoint=s3.url, expiry=False),  # AWS has lifecycle rules.
+            **to_variables(StorageSettings, endpoint=s3.url, expiry=""),  # AWS has lifecycle rules.
             "PULUMI_BACKEND_URL": f"s3://state?endpoint={s3.url}&use_path_style=true&region=us-west-2",
             "BUILD_RATE": "0",
             "THIRD_PARTY_BUILD_RATE": "0",

@@ -122,7 +122,7 @@ async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
     drift, update = world.engine.drift, world.build_start(force=True)
-    world.engine.drift = lambda stack: (drift(stack), world.automation.process_event(update))[0]
+    world.engine.drift = lambda *arguments: (drift(*arguments), world.automation.process_event(update))[0]
     checker(world).check(world.function)
     assert world.recorded.drift is None
 
