@@ -146,14 +146,16 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
     client.close()
 
 
+@pytest.mark.virtual_clock
 async def test_connect_timeout_is_shorter_than_that_of_the_delivery(monkeypatch):
     loop = asyncio.get_running_loop()
     monkeypatch.setattr(loop, "create_connection", lambda *arguments, **options: loop.create_future())
-    monkeypatch.setattr(http_client, "_DEAD_PEER_SECONDS", 0)
+    started_at = time.monotonic()
 
     response = await HttpClient().request("POST", "http://127.0.0.1:1", {}, b"", 3600)
 
     assert response.body == b"cannot connect to 127.0.0.1:1: TimeoutError()"
+    assert round(time.monotonic() - started_at) == 10
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has TCP_USER_TIMEOUT")
