@@ -133,7 +133,4 @@ class Supervision:
                 deadline = time.monotonic() + GRACE_SECONDS
             elif time.monotonic() > deadline:
                 return
-            try:
-                self._wakeups.get(timeout=_POLL_SECONDS)
-            except queue.Empty:
-                continue
+            time.sleep(_POLL_SECONDS)
