@@ -86,9 +86,14 @@ def test_requests_are_counted_and_logged(web):
 @pytest.mark.real_time
 @side_by_side(["web", "parser.app"], ["web", "parser.other"], ["own_server", OWN_SERVER])
 def test_timeout_ends_stream_and_keeps_instance(run, code, handler):
-    function = run(code, HANDLER=WEB + handler, TIMEOUT_SECONDS="1")
-    with pytest.raises(http.client.IncompleteRead):
-        function.request("GET", "/endless")
+    # The response must begin within the timeout, while the other cases' processes are still starting.
+    function = run(code, HANDLER=WEB + handler, TIMEOUT_SECONDS="5")
+    with function.http() as connection:
+        connection.request("GET", "/endless")
+        response = connection.getresponse()
+        assert response.status == 200
+        with pytest.raises(http.client.IncompleteRead):
+            response.read()
     assert logged(function, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
     assert count_invocations(function) == [0, 1]
     assert function.stop() == 0
