@@ -16,8 +16,8 @@ from components.manifests import stores
 from doctor.cluster import Cluster
 from kn_common.kubernetes_client import kubeconfig
 from kn_common.kubernetes_client.rest import ApiError, NotFound, Unreachable
+from kn_lambda.api.port_forwarding import Target, Tunnel
 from kn_lambda.errors import CommandError
-from kn_lambda.port_forwarding import Target, Tunnel
 
 _CREDENTIAL_PREFIXES: Final = ("STORAGE", "AWS")
 """The control plane has one pair of variables for the storage client, and one for the state backend."""

@@ -33,8 +33,8 @@ from installer.connection import connect_cluster
 from installer.control_plane import ControlPlane
 from kn_common.kubernetes_client.rest import NotFound
 from kn_lambda.child_processes import exit_on_signals
-from kn_lambda.output import sanitize
-from kn_lambda.settings import config_file, read_config
+from kn_lambda.config.settings import config_file, read_config
+from kn_lambda.terminal.output import sanitize
 
 _MIB: Final = 1024 * 1024
 _STORAGE_WARNING: Final = (

@@ -15,7 +15,7 @@ from engine.cli.exit_codes import CliError
 from engine.cli.main import report_error
 from engine.cli.project import find
 from installer.project import has_project
-from kn_lambda.environment_project import NEW_RABBITMQ_IMAGE
+from kn_lambda.scaffolding.environment_project import NEW_RABBITMQ_IMAGE
 
 
 def main(argv: Sequence[str]) -> int:

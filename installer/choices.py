@@ -18,7 +18,7 @@ from doctor import load_balancer, volumes
 from doctor.cluster import Cluster
 from doctor.survey import locate_components, survey_cluster
 from kn_common.kubernetes_client.selectors import selector_text
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 
 _KINDS: Final = ("dev", "stg", "prd")
 _MAX_SUFFIX: Final = 32

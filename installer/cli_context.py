@@ -4,8 +4,8 @@ import itertools
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kn_lambda.local_platforms import LOCAL, REVIEWER
-from kn_lambda.settings import config_file, read_config, write_config
+from kn_lambda.config.local_platforms import LOCAL, REVIEWER
+from kn_lambda.config.settings import config_file, read_config, write_config
 
 _TENANT: Final = "default"
 

@@ -36,8 +36,8 @@ from installer.readiness import request_readiness, wait_for_control_plane
 from installer.service_image import ImageBuild
 from installer.update import update_stack
 from kn_common.kubernetes_client import kubeconfig
-from kn_lambda.environment_project import find_passphrase_variable
 from kn_lambda.errors import CommandError
+from kn_lambda.scaffolding.environment_project import find_passphrase_variable
 
 _DEFAULT_STACK: Final = "dev"
 _PREFIX: Final = f"{project.PROJECT_NAME}:"

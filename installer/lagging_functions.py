@@ -11,11 +11,11 @@ from typing import Final
 from automation.api_types.status import EnvironmentStatusJson, LaggingFunctionJson
 from automation.functions.texts import pluralize
 from engine.cli.exit_codes import CliError
-from kn_lambda.client import Service
-from kn_lambda.conditions import environment_status
+from kn_lambda.api.client import Service
+from kn_lambda.config.settings import resolve_settings
 from kn_lambda.errors import CommandError
-from kn_lambda.output import sanitize, summarize_names
-from kn_lambda.settings import resolve_settings
+from kn_lambda.terminal.output import sanitize, summarize_names
+from kn_lambda.views.conditions import environment_status
 
 STALL_SECONDS: Final = 600
 """How long to wait without progress. The total time depends on the number of functions."""

@@ -1,7 +1,7 @@
 """Forwards a local port to a Service's pod, for machines without kubectl.
 
-It accepts the arguments that `kn_lambda.port_forwarding` passes to kubectl, and prints the same first line.
-Like kubectl, it exits when the pod is gone.
+It accepts the arguments that `kn_lambda.api.port_forwarding` passes to kubectl, and prints the same
+first line. Like kubectl, it exits when the pod is gone.
 """
 
 import argparse

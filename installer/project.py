@@ -13,7 +13,7 @@ from engine.cli.project import FILE_NAMES, Project
 from engine.cli.session import Session
 from engine.cli.stack_file import StackFile
 from kn_common import textfiles
-from kn_lambda.environment_project import (
+from kn_lambda.scaffolding.environment_project import (
     DEFAULT_FOLDER,
     PASSPHRASE_FILE,
     STATE_FOLDER,

@@ -12,8 +12,8 @@ from components.manifests.service import NAME
 from engine.cli.exit_codes import CliError
 from installer.pod_watcher import PodWatcher
 from kn_common.kubernetes_client.rest import Client, NotFound
+from kn_lambda.api.port_forwarding import CONTROL_PLANE_PROBES, Tunnel
 from kn_lambda.errors import CommandError
-from kn_lambda.port_forwarding import CONTROL_PLANE_PROBES, Tunnel
 
 _AVAILABLE_SECONDS: Final = 120
 _POLL_SECONDS: Final = 2

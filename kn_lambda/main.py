@@ -41,7 +41,7 @@ def _report_errors(argv: list[str]) -> int:
     try:
         return _dispatch(argv)
     except CommandError as error:
-        from kn_lambda.output import Output
+        from kn_lambda.terminal.output import Output
 
         Output().error(error)
         return error.status
@@ -56,10 +56,10 @@ def _dispatch(argv: list[str]) -> int:
         from kn_lambda.commands.env import env
 
         return env(arguments)
-    from kn_lambda.flags import build_parser, reject_both_names
-    from kn_lambda.hints import program_name, remember_invocation
-    from kn_lambda.ignored_input import find_empty_arguments, find_repeated_flags
-    from kn_lambda.output import Output
+    from kn_lambda.terminal.flags import build_parser, reject_both_names
+    from kn_lambda.terminal.hints import program_name, remember_invocation
+    from kn_lambda.terminal.ignored_input import find_empty_arguments, find_repeated_flags
+    from kn_lambda.terminal.output import Output
 
     args = build_parser(command, program_name(sys.argv[0])).parse_intermixed_args(arguments)
     reject_both_names(command, arguments)
@@ -67,7 +67,7 @@ def _dispatch(argv: list[str]) -> int:
     for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
         Output(colour=args.color).warn(warning)
     if not {"name", "names", "build", "all"}.isdisjoint(vars(args)):
-        from kn_lambda.function_names import fill_default_name, reject_other_tenant
+        from kn_lambda.project.function_names import fill_default_name, reject_other_tenant
 
         reject_other_tenant(args)
         fill_default_name(args)
@@ -112,7 +112,7 @@ def _run(target: str, args: Namespace) -> int:
     from io import TextIOWrapper
 
     from kn_lambda.errors import CommandError, Exit
-    from kn_lambda.output import Output
+    from kn_lambda.terminal.output import Output
 
     if isinstance(sys.stdout, TextIOWrapper):  # User data may contain lone surrogates.
         sys.stdout.reconfigure(errors="backslashreplace")

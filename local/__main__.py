@@ -8,8 +8,8 @@ from pathlib import Path
 
 from rich.console import Console
 
-from kn_lambda.local_platforms import advertise
-from kn_lambda.settings import state_folder
+from kn_lambda.config.local_platforms import advertise
+from kn_lambda.config.settings import state_folder
 
 _STACK_KEYS = ("defaults", "engine")
 

@@ -4,7 +4,7 @@ import json
 import secrets
 from pathlib import Path
 
-from kn_lambda.local_platforms import LOCAL, TOKENS
+from kn_lambda.config.local_platforms import LOCAL, TOKENS
 from local.emulator.addresses import Addresses
 
 

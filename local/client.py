@@ -20,10 +20,10 @@ from urllib.parse import quote
 import aiohttp
 
 from components import naming
-from kn_lambda.client import Service
-from kn_lambda.local_platforms import TOKEN
-from kn_lambda.project_files import list_files
-from kn_lambda.settings import Settings
+from kn_lambda.api.client import Service
+from kn_lambda.config.local_platforms import TOKEN
+from kn_lambda.config.settings import Settings
+from kn_lambda.project.project_files import list_files
 from local import stack_configuration
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 

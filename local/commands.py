@@ -16,8 +16,8 @@ from rich.console import Console
 from rich.text import Text
 
 from automation.source.languages import detect
-from kn_lambda import local_platforms
-from kn_lambda.settings import state_folder
+from kn_lambda.config import local_platforms
+from kn_lambda.config.settings import state_folder
 from local import events_example, stack_configuration, start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError

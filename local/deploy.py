@@ -11,12 +11,12 @@ from typing import Any, NoReturn, TypeVar
 
 from kn_common import textfiles
 from kn_common.system import REAL
-from kn_lambda import rollout
 from kn_lambda.commands.deploy import prepare_deployment
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import other_user_flag
 from kn_lambda.errors import CommandError
-from kn_lambda.flags import default_flags
-from kn_lambda.output import Output
-from kn_lambda.plans import other_user_flag
+from kn_lambda.terminal.flags import default_flags
+from kn_lambda.terminal.output import Output
 from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector
 from local.emulator.addresses import NAMESPACE
 from local.event_recorder import EventRecorder, RecordedEvent

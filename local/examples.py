@@ -8,7 +8,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from kn_lambda.errors import CommandError
-from kn_lambda.project_files import list_files
+from kn_lambda.project.project_files import list_files
 from local.client import TENANT, Client, source_prefix
 from local.emulator.addresses import SOURCE_BUCKET
 

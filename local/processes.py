@@ -23,10 +23,10 @@ import aiohttp
 
 from components.engines import AUTOMATION_API
 from kn_common.ports import reserve_port
-from kn_lambda import restoration
+from kn_lambda.api.client import Service
 from kn_lambda.child_processes import with_parent_death_signal
-from kn_lambda.client import Service
-from kn_lambda.settings import Settings
+from kn_lambda.config.settings import Settings
+from kn_lambda.deployments import restoration
 from local import stack, stack_configuration, unused_images
 from local.api_tokens import admin_token, tokens_file
 from local.emulator.addresses import OBJECTS, Addresses

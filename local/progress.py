@@ -13,7 +13,7 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from kn_lambda.output import sanitize
+from kn_lambda.terminal.output import sanitize
 
 
 class Phase(enum.StrEnum):

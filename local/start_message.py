@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from kn_lambda import hints
 from kn_lambda.platform_code import IS_CHECKOUT, ROOT
+from kn_lambda.terminal import hints
 from local.api_tokens import tokens_file
 from local.emulator.addresses import Addresses
 from service.auth import sign_in_links

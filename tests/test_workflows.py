@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from components.settings import PlatformSettings
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from tests.infrastructure.layout import KUBERNETES_VERSION
 from tests.infrastructure.pulumi_cli import CLI_VERSION
 from tests.kind.installation import NAMESPACE, NODE_IMAGE, STACK_KEYS, Installation

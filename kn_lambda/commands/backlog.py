@@ -4,10 +4,10 @@ from argparse import Namespace
 
 from automation.functions.backlog import Backlog
 from automation.functions.texts import pluralize
-from kn_lambda.client import connect_service, function_path
-from kn_lambda.dry_runs import print_dry_run, require_permission
-from kn_lambda.output import Output, sanitize
-from kn_lambda.prompts import confirm
+from kn_lambda.api.client import connect_service, function_path
+from kn_lambda.deployments.dry_runs import print_dry_run, require_permission
+from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.prompts import confirm
 
 
 def purge(args: Namespace, output: Output) -> None:

@@ -6,12 +6,12 @@ from argparse import Namespace
 
 from automation.api_types.builds import BuildListJson, BuildOutcomeJson
 from components import stages
-from kn_lambda import dry_runs
-from kn_lambda.client import Service, build_path, connect_service
+from kn_lambda.api.client import Service, build_path, connect_service
+from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_labels import add_stage_column, label_functions
-from kn_lambda.function_names import folder_of, listed_stage, name_of
-from kn_lambda.output import Output, sanitize, sanitize_lines, table
+from kn_lambda.project.function_names import folder_of, listed_stage, name_of
+from kn_lambda.terminal.function_labels import add_stage_column, label_functions
+from kn_lambda.terminal.output import Output, sanitize, sanitize_lines, table
 
 
 def list_builds(args: Namespace, output: Output) -> None:

@@ -10,16 +10,17 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import PlanListJson, ReplyJson
 from automation.api_types.rollouts import ReplayTestJson
 from automation.functions.texts import display_term, next_traffic_percent
-from kn_lambda import conditions, dry_runs, rollout
-from kn_lambda.client import Service, build_path, connect_service, function_path
+from kn_lambda.api.client import Service, build_path, connect_service, function_path
+from kn_lambda.api.responses import error_from_response
+from kn_lambda.deployments import dry_runs, rollout
+from kn_lambda.deployments.plans import other_user_flag, print_reply, send_change
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_labels import add_stage_column, label_functions
-from kn_lambda.function_names import name_of
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.plans import other_user_flag, print_reply, send_change
-from kn_lambda.prompts import can_prompt, confirm
-from kn_lambda.responses import error_from_response
-from kn_lambda.run_formatting import RUN_CHARACTERS, describe_difference, invocation_label
+from kn_lambda.project.function_names import name_of
+from kn_lambda.terminal.function_labels import add_stage_column, label_functions
+from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.prompts import can_prompt, confirm
+from kn_lambda.views import conditions
+from kn_lambda.views.run_formatting import RUN_CHARACTERS, describe_difference, invocation_label
 
 _JOB_OUTCOMES: Final = {"waiting": "will be cancelled", "running": "will be left to finish"}
 """What happens to a deleted function's Jobs, by their state."""

@@ -16,8 +16,8 @@ from typing import Any, Final
 
 from kn_lambda.command_list import ALIASES, COMMANDS, FORMER_COMMANDS
 from kn_lambda.errors import CommandError
-from kn_lambda.flags import COMMON, FLAGS
-from kn_lambda.output import Output, sanitize
+from kn_lambda.terminal.flags import COMMON, FLAGS
+from kn_lambda.terminal.output import Output, sanitize
 
 _BASH: Final = r"""
 _kn_lambda() {
@@ -193,8 +193,8 @@ def _suggest_values(
 
 
 def _suggest_contexts() -> Iterator[Suggestion]:
-    from kn_lambda.local_platforms import LOCAL
-    from kn_lambda.settings import config_file, read_config
+    from kn_lambda.config.local_platforms import LOCAL
+    from kn_lambda.config.settings import config_file, read_config
 
     yield LOCAL, "the local platform"
     yield from ((name, "") for name in read_config(config_file(os.environ)).get("contexts", {}))
@@ -204,11 +204,11 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
     """Yield the control plane's objects of one kind."""
     from automation.api_types.plans import PlanListJson
     from automation.api_types.runs import RunListJson
-    from kn_lambda.client import Service
-    from kn_lambda.function_names import name_of, require_tenant
-    from kn_lambda.restoration import all_functions
-    from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
-    from kn_lambda.settings import resolve_settings
+    from kn_lambda.api.client import Service
+    from kn_lambda.config.settings import resolve_settings
+    from kn_lambda.deployments.restoration import all_functions
+    from kn_lambda.project.function_names import name_of, require_tenant
+    from kn_lambda.views.run_formatting import RUN_CHARACTERS, status_message
 
     words = list(previous)
     overrides = {

@@ -5,10 +5,10 @@ import webbrowser
 from argparse import Namespace
 from http import HTTPStatus
 
-from kn_lambda.client import connect_service, function_path
+from kn_lambda.api.client import connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import require_tenant
-from kn_lambda.output import Output
+from kn_lambda.project.function_names import require_tenant
+from kn_lambda.terminal.output import Output
 from service.auth.sign_in_links import VALID_MINUTES, create_link
 
 

@@ -7,12 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from kn_common import textfiles
-from kn_lambda import local_platforms, prompts
-from kn_lambda.dry_runs import print_dry_run
-from kn_lambda.errors import CommandError, Exit
-from kn_lambda.local_platforms import LOCAL
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.settings import (
+from kn_lambda.config import local_platforms
+from kn_lambda.config.local_platforms import LOCAL
+from kn_lambda.config.settings import (
     config_file,
     normalize_url,
     parse_stage,
@@ -21,6 +18,10 @@ from kn_lambda.settings import (
     state_folder,
     write_config,
 )
+from kn_lambda.deployments.dry_runs import print_dry_run
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.terminal import prompts
+from kn_lambda.terminal.output import Output, sanitize, table
 
 
 def list_contexts(args: Namespace, output: Output) -> None:

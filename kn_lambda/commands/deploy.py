@@ -13,27 +13,28 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from components import stages
-from kn_lambda import function_names, git, promotion, rollout
-from kn_lambda.client import Service
+from kn_lambda.api.client import Service
+from kn_lambda.api.function_secrets import function_secret_name
+from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
+from kn_lambda.deployments import promotion, rollout
+from kn_lambda.deployments.plans import notes_of, print_reply, send_change
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import parse_duration
-from kn_lambda.function_checks import explain_rejection, find_warnings, translate_spec
-from kn_lambda.function_secrets import function_secret_name
-from kn_lambda.function_yaml import list_declared_functions, read_manifest
-from kn_lambda.gitignore import remedy_for_missing
-from kn_lambda.output import Output
-from kn_lambda.plans import notes_of, print_reply, send_change
-from kn_lambda.spec_variables import (
+from kn_lambda.project import function_names, git
+from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
+from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
+from kn_lambda.project.gitignore import remedy_for_missing
+from kn_lambda.project.spec_variables import (
     expand_secrets,
     find_platform_names,
     reference_secret,
     variables_as_list,
     variables_of,
 )
-from kn_lambda.targets import announce_targets
+from kn_lambda.terminal.flags import parse_duration
+from kn_lambda.terminal.output import Output
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
@@ -327,7 +328,7 @@ def prepare_deployment(
     if args.image:
         data["spec"]["source"] = {"type": "image", "image": _parse_image(args.image)}
         return PreparedDeployment(name, data)
-    from kn_lambda.uploads import confirm_overwrite, describe_overwrite, find_current
+    from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
 
     current = find_current(service, name)
     confirm_overwrite([describe_overwrite(current, args, name)], args, output)
@@ -363,7 +364,7 @@ def add_code(
     output: Output,
 ) -> PreparedDeployment:
     """Upload the code, and return the complete event. `current` is the result of `find_current`."""
-    from kn_lambda.uploads import upload
+    from kn_lambda.deployments.uploads import upload
 
     folder, spec = Path(args.folder), data["spec"]
     if args.from_stage is None:

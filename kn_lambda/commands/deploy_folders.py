@@ -7,14 +7,14 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from kn_lambda import rollout
-from kn_lambda.applications import find_application
-from kn_lambda.client import Service, connect_service
+from kn_lambda.api.client import Service, connect_service
 from kn_lambda.commands.deploy import deploy, plan
+from kn_lambda.deployments import rollout
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import find_function_folders, name_from_folder
-from kn_lambda.function_yaml import list_declared_functions
-from kn_lambda.output import Output, sanitize, summarize_names
+from kn_lambda.project.applications import find_application
+from kn_lambda.project.function_names import find_function_folders, name_from_folder
+from kn_lambda.project.function_yaml import list_declared_functions
+from kn_lambda.terminal.output import Output, sanitize, summarize_names
 
 _SINGLE_FUNCTION_FLAGS: Final = ("name", "image", "id", "plan_id")
 """Flags that apply to a single function only."""

@@ -23,19 +23,20 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.functions.status import deployment_outcome
 from components import stages
-from kn_lambda import git, parallel
-from kn_lambda.client import Service
+from kn_lambda.api.client import Service
+from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands import deploy
 from kn_lambda.commands.missing_secrets import describe_missing_value
 from kn_lambda.commands.runs_check import print_waiting_runs
+from kn_lambda.deployments import parallel
+from kn_lambda.deployments.plans import notes_of, print_reply, show_plan
+from kn_lambda.deployments.progress import Progress
+from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.function_labels import add_stage_column
-from kn_lambda.gitignore import remedy_for_missing
-from kn_lambda.output import Output, sanitize, summarize_names, table
-from kn_lambda.plans import notes_of, print_reply, show_plan
-from kn_lambda.progress import Progress
-from kn_lambda.targets import announce_targets
-from kn_lambda.uploads import confirm_overwrite, describe_overwrite, find_current
+from kn_lambda.project import git
+from kn_lambda.project.gitignore import remedy_for_missing
+from kn_lambda.terminal.function_labels import add_stage_column
+from kn_lambda.terminal.output import Output, sanitize, summarize_names, table
 
 _UNCHANGED: Final = "unchanged"
 _READY: Final = "ready"

@@ -18,21 +18,21 @@ from components.manifests.function import WEB
 from kn_common.interruptible_waits import wait_for_item
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
-from kn_lambda.applications import find_application
-from kn_lambda.dev_client import Target, build_invocation
-from kn_lambda.dev_debugging import Debugger, Terminal
-from kn_lambda.dev_ports import Ports
-from kn_lambda.dev_process import RunningFunction, read_spec
-from kn_lambda.dev_proxy import format_local_setting
-from kn_lambda.dev_router import Router
-from kn_lambda.dev_runner import FunctionRunner
-from kn_lambda.dev_server import DevServer
+from kn_lambda.config.settings import resolve_context, resolve_stage
+from kn_lambda.dev.client import Target, build_invocation
+from kn_lambda.dev.debugging import Debugger, Terminal
+from kn_lambda.dev.ports import Ports
+from kn_lambda.dev.process import RunningFunction, read_spec
+from kn_lambda.dev.proxy import format_local_setting
+from kn_lambda.dev.router import Router
+from kn_lambda.dev.runner import FunctionRunner
+from kn_lambda.dev.server import DevServer
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.event_data import read_data
-from kn_lambda.function_names import name_from_folder
-from kn_lambda.function_yaml import list_declared_functions, read_manifest
-from kn_lambda.output import Output
-from kn_lambda.settings import resolve_context, resolve_stage
+from kn_lambda.project.applications import find_application
+from kn_lambda.project.function_names import name_from_folder
+from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
+from kn_lambda.terminal.event_data import read_data
+from kn_lambda.terminal.output import Output
 
 _DEFAULT_PORT: Final = 8080
 _STOP_SECONDS: Final = 7

@@ -12,17 +12,17 @@ from typing import Final
 
 from automation.api_types.status import ConditionJson
 from components import stages
-from kn_lambda import conditions
-from kn_lambda.client import Service, connect_service, settings_from_args
+from kn_lambda.api.client import Service, connect_service, settings_from_args
+from kn_lambda.api.proxies import Endpoint
+from kn_lambda.api.responses import version_mismatch
 from kn_lambda.commands.token import describe_creator_problem
+from kn_lambda.config.settings import config_file, permissions_warning
+from kn_lambda.deployments.restoration import DROPPING_EVENTS, all_functions, broker_problem
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import name_of
-from kn_lambda.hints import make_copyable
-from kn_lambda.output import Output, sanitize_lines
-from kn_lambda.proxies import Endpoint
-from kn_lambda.responses import version_mismatch
-from kn_lambda.restoration import DROPPING_EVENTS, all_functions, broker_problem
-from kn_lambda.settings import config_file, permissions_warning
+from kn_lambda.project.function_names import name_of
+from kn_lambda.terminal.hints import make_copyable
+from kn_lambda.terminal.output import Output, sanitize_lines
+from kn_lambda.views import conditions
 
 CheckResult = tuple[str, bool | None, str, str]
 """Subject, success, details and remedy. If success is None, the result is a note, not a failure."""

@@ -17,7 +17,9 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from kn_lambda import platform_code
-from kn_lambda.environment_project import (
+from kn_lambda.config.settings import state_folder
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.scaffolding.environment_project import (
     DEFAULT_FOLDER,
     DISTRIBUTION,
     PROJECT_FILE,
@@ -25,10 +27,8 @@ from kn_lambda.environment_project import (
     read_origin,
     write_project,
 )
-from kn_lambda.errors import CommandError, Exit
-from kn_lambda.hints import program_name
-from kn_lambda.output import Output
-from kn_lambda.settings import state_folder
+from kn_lambda.terminal.hints import program_name
+from kn_lambda.terminal.output import Output
 
 _ENGINE_VARIABLES: Final = {"ENGINE_COMMAND": "kn-lambda env"}
 """Sets the command name that the engine uses in messages."""

@@ -8,15 +8,15 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from automation.functions.texts import secret_set_command
-from kn_lambda import restoration
-from kn_lambda.client import Service, connect_service, settings_from_args
+from kn_lambda.api.client import Service, connect_service, settings_from_args
 from kn_lambda.commands import env
 from kn_lambda.commands.missing_secrets import find_missing
+from kn_lambda.deployments import restoration
+from kn_lambda.deployments.restoration import Plan
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.function_labels import add_stage_column
-from kn_lambda.function_names import name_of
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.restoration import Plan
+from kn_lambda.project.function_names import name_of
+from kn_lambda.terminal.function_labels import add_stage_column
+from kn_lambda.terminal.output import Output, sanitize, table
 
 _ACTION_LABELS: Final = {
     "heal": "can be restored immediately",

@@ -5,12 +5,12 @@ from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 
-from kn_lambda.client import connect_service
+from kn_lambda.api.client import connect_service
+from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands.smoke_test import SmokeTest
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import parse_duration
-from kn_lambda.output import TABLE, Output, sanitize
-from kn_lambda.targets import announce_targets
+from kn_lambda.terminal.flags import parse_duration
+from kn_lambda.terminal.output import TABLE, Output, sanitize
 
 
 @dataclass(frozen=True)

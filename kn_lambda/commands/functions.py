@@ -14,13 +14,13 @@ from automation.functions.backlog import Backlog
 from automation.runs.start_texts import describe_cold_starts
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, find_end_of_life, split_runtime
 from components import naming, stages
-from kn_lambda import conditions
-from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.api.client import Service, connect_service, function_path
 from kn_lambda.commands.dlq import scope_conditions
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_labels import add_stage_column
-from kn_lambda.function_names import name_of, qualify_tenant
-from kn_lambda.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
+from kn_lambda.project.function_names import name_of, qualify_tenant
+from kn_lambda.terminal.function_labels import add_stage_column
+from kn_lambda.terminal.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
+from kn_lambda.views import conditions
 
 _LEVEL_ORDER: Final = {"failed": 0, "asks": 1}
 _MAX_SUGGESTIONS: Final = 3

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Final
 
 from automation.source.handler_files import SCRIPTS
-from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_schema import build_schema
-from kn_lambda.function_yaml import MANIFESTS
-from kn_lambda.output import Output
-from kn_lambda.starters import PROJECT_FILES, create_project
+from kn_lambda.project import function_names
+from kn_lambda.project.function_schema import build_schema
+from kn_lambda.project.function_yaml import MANIFESTS
+from kn_lambda.scaffolding.starters import PROJECT_FILES, create_project
+from kn_lambda.terminal.output import Output
 from service.console.starter_code import FOLDER
 
 _SCHEMA_FILE: Final = ".function.schema.json"
@@ -77,7 +77,7 @@ def _detect_dependency_file(folder: Path) -> str:
 def _write(folder: Path, files: Mapping[str, str], action: str, args: Namespace, output: Output) -> bool:
     """Write the files, or list them for a dry run. Return whether they were written."""
     if args.plan:
-        from kn_lambda.dry_runs import print_dry_run
+        from kn_lambda.deployments.dry_runs import print_dry_run
 
         message = f"{folder} would be {action} with {', '.join(sorted(files))}"
         print_dry_run(output, message, str(folder), folder=str(folder))

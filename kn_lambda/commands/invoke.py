@@ -9,19 +9,19 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
-from kn_lambda.client import CLOUDEVENT_MEDIA_TYPE, build_event, connect_service
-from kn_lambda.dry_runs import UNCHANGED_NOTE, print_dry_run
+from kn_lambda.api.client import CLOUDEVENT_MEDIA_TYPE, build_event, connect_service
+from kn_lambda.api.responses import Response, error_from_response
+from kn_lambda.api.targets import announce_targets
+from kn_lambda.config.settings import Settings
+from kn_lambda.deployments.dry_runs import UNCHANGED_NOTE, print_dry_run
+from kn_lambda.deployments.plans import show_plan
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.event_data import build_payload, read_data
-from kn_lambda.flags import parse_duration
-from kn_lambda.function_labels import label_functions
-from kn_lambda.function_names import folder_of, ids_of, require_tenant
-from kn_lambda.output import Output, sanitize, sanitize_lines
-from kn_lambda.plans import show_plan
-from kn_lambda.responses import Response, error_from_response
-from kn_lambda.run_formatting import RUN_CHARACTERS
-from kn_lambda.settings import Settings
-from kn_lambda.targets import announce_targets
+from kn_lambda.project.function_names import folder_of, ids_of, require_tenant
+from kn_lambda.terminal.event_data import build_payload, read_data
+from kn_lambda.terminal.flags import parse_duration
+from kn_lambda.terminal.function_labels import label_functions
+from kn_lambda.terminal.output import Output, sanitize, sanitize_lines
+from kn_lambda.views.run_formatting import RUN_CHARACTERS
 
 _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 """Prefixes of the platform's event types, whose subject is a function. Other types are custom."""

@@ -5,11 +5,11 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from automation.functions.texts import secret_command, secret_set_command
-from kn_lambda.client import Service, build_path
+from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.function_secrets import SecretOwner, fetch_keys, locate_secrets
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_secrets import SecretOwner, fetch_keys, locate_secrets
-from kn_lambda.output import Output, summarize_names
-from kn_lambda.spec_variables import choose_secrets, variables_of
+from kn_lambda.project.spec_variables import choose_secrets, variables_of
+from kn_lambda.terminal.output import Output, summarize_names
 
 Reference = tuple[str, str]
 """The name of a Secret, and one of its keys."""

@@ -5,17 +5,17 @@ from typing import Final
 
 from automation.api_types.plans import ReplyJson
 from automation.api_types.releases import ReleaseChangeJson, ReleaseJson, ReleaseListJson
-from kn_lambda import rollout
-from kn_lambda.client import Service, connect_service
+from kn_lambda.api.client import Service, connect_service
+from kn_lambda.api.targets import describe_target
 from kn_lambda.commands import changes
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import other_user_flag, send_change
+from kn_lambda.deployments.progress import Progress
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.flags import LATEST_RELEASE
-from kn_lambda.function_names import require_tenant
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.plans import other_user_flag, send_change
-from kn_lambda.progress import Progress
-from kn_lambda.prompts import confirm
-from kn_lambda.targets import describe_target
+from kn_lambda.project.function_names import require_tenant
+from kn_lambda.terminal.flags import LATEST_RELEASE
+from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.prompts import confirm
 
 _SHORT_COMMIT_LENGTH: Final = 7
 _SINGLE_FUNCTION_ARGUMENTS: Final = {

@@ -6,12 +6,12 @@ from typing import Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
-from kn_lambda import rollout
-from kn_lambda.client import Service, connect_service
+from kn_lambda.api.client import Service, connect_service
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import print_reply, send_change
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of
-from kn_lambda.output import Output
-from kn_lambda.plans import print_reply, send_change
+from kn_lambda.project.function_names import folder_of
+from kn_lambda.terminal.output import Output
 
 _RESTART_UNSUPPORTED_ERROR: Final = "spec.source: missing"
 """Error text from a control plane that does not support `restart`.

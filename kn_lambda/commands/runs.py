@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
-from kn_lambda import dry_runs
-from kn_lambda.client import Service, build_path, connect_service
+from kn_lambda.api.client import Service, build_path, connect_service
+from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.event_data import read_data
-from kn_lambda.function_labels import add_stage_column, label_functions
-from kn_lambda.function_names import current_function_name, ids_of, name_of
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.prompts import confirm
-from kn_lambda.run_formatting import (
+from kn_lambda.project.function_names import current_function_name, ids_of, name_of
+from kn_lambda.terminal.event_data import read_data
+from kn_lambda.terminal.function_labels import add_stage_column, label_functions
+from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.prompts import confirm
+from kn_lambda.views.run_formatting import (
     ACTIVE_STATES,
     RUN_CHARACTERS,
     UNCERTAIN_NOTE,

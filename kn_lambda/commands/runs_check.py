@@ -11,11 +11,11 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import PlanJson
 from kn_common.ports import reserve_port
-from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.api.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of
-from kn_lambda.output import Output, table
-from kn_lambda.run_formatting import RUN_CHARACTERS
+from kn_lambda.project.function_names import folder_of
+from kn_lambda.terminal.output import Output, table
+from kn_lambda.views.run_formatting import RUN_CHARACTERS
 
 _REPLAY_REQUEST_KEY: Final = "DurableExecutionChecks"
 """Key in an invocation's data that asks the runtime wrapper to replay runs."""
@@ -78,8 +78,8 @@ def _check_code(args: Namespace, output: Output) -> None:
 
 def _replay_locally(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
     """Run a folder's function and return its results for replay requests. Raises CommandError."""
-    from kn_lambda.dev_client import Target, build_invocation
-    from kn_lambda.dev_process import serve, wait_until_ready
+    from kn_lambda.dev.client import Target, build_invocation
+    from kn_lambda.dev.process import serve, wait_until_ready
 
     with (
         reserve_port() as port,

@@ -1,7 +1,7 @@
 """`secret set|import|ls|rm`: manage secret environment variables.
 
 Each function has one Secret, and each stage of a tenant has one that its functions share. See
-`kn_lambda.function_secrets` for how they are written.
+`kn_lambda.api.function_secrets` for how they are written.
 """
 
 import contextlib
@@ -15,17 +15,18 @@ from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME, secret_command
 from components import stages
-from kn_lambda import prompts, rollout, secret_input
-from kn_lambda.client import Service, connect_service
+from kn_lambda.api.client import Service, connect_service
+from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret
 from kn_lambda.commands import secret_rotation
-from kn_lambda.dry_runs import print_dry_run
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import KEY_ONLY_MESSAGE
-from kn_lambda.function_names import folder_of, name_of, require_tenant
-from kn_lambda.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret
-from kn_lambda.function_yaml import read_manifest
-from kn_lambda.output import Output, summarize_names
-from kn_lambda.spec_variables import find_platform_names
+from kn_lambda.project.function_names import folder_of, name_of, require_tenant
+from kn_lambda.project.function_yaml import read_manifest
+from kn_lambda.project.spec_variables import find_platform_names
+from kn_lambda.terminal import prompts, secret_input
+from kn_lambda.terminal.flags import KEY_ONLY_MESSAGE
+from kn_lambda.terminal.output import Output, summarize_names
 
 References = Mapping[str, Collection[str]]
 """The `SECRET/KEY` that each function of a stage uses, by the function's full name."""

@@ -11,15 +11,16 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import secret_references
-from kn_lambda import conditions, rollout
-from kn_lambda.client import Service, build_path
+from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
 from kn_lambda.commands.restart import request_restart, wait_for_restart
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import other_user_flag
+from kn_lambda.deployments.restoration import all_functions
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import name_of
-from kn_lambda.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
-from kn_lambda.output import Output
-from kn_lambda.plans import other_user_flag
-from kn_lambda.restoration import all_functions
+from kn_lambda.project.function_names import name_of
+from kn_lambda.terminal.output import Output
+from kn_lambda.views import conditions
 
 Change = dict[str, Any]
 """A `SecretChange` of the OpenAPI document."""

@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
-from kn_lambda import rollout
-from kn_lambda.client import SYNC_INVOKE_TYPE, Service, build_event, function_path
+from kn_lambda.api.client import SYNC_INVOKE_TYPE, Service, build_event, function_path
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import other_user_flag, send_change
+from kn_lambda.deployments.restoration import broker_problem
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import default_flags
-from kn_lambda.function_names import qualify_tenant
-from kn_lambda.output import Output
-from kn_lambda.plans import other_user_flag, send_change
-from kn_lambda.restoration import broker_problem
+from kn_lambda.project.function_names import qualify_tenant
+from kn_lambda.terminal.flags import default_flags
+from kn_lambda.terminal.output import Output
 
 DEFAULT_TENANT: Final = "smoke-test"
 """Tenant of the function if the context has none."""

@@ -6,14 +6,14 @@ from http import HTTPStatus
 from typing import Any
 
 from components import stages
-from kn_lambda.client import build_path, connect_service
-from kn_lambda.dry_runs import print_dry_run
+from kn_lambda.api.client import build_path, connect_service
+from kn_lambda.api.responses import error_from_response
+from kn_lambda.config.settings import parse_stage
+from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import require_tenant
-from kn_lambda.output import Output, summarize_names, table
-from kn_lambda.prompts import confirm
-from kn_lambda.responses import error_from_response
-from kn_lambda.settings import parse_stage
+from kn_lambda.project.function_names import require_tenant
+from kn_lambda.terminal.output import Output, summarize_names, table
+from kn_lambda.terminal.prompts import confirm
 
 
 def list_stages(args: Namespace, output: Output) -> None:

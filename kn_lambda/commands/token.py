@@ -8,12 +8,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from components import stages
-from kn_lambda.client import Service, build_path, connect_service
-from kn_lambda.dry_runs import print_dry_run
+from kn_lambda.api.client import Service, build_path, connect_service
+from kn_lambda.api.targets import describe_scope
+from kn_lambda.config.settings import Settings, resolve_context, resolve_stage
+from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.settings import Settings, resolve_context, resolve_stage
-from kn_lambda.targets import describe_scope
+from kn_lambda.terminal.output import Output, sanitize, table
 
 
 def create(args: Namespace, output: Output) -> None:

@@ -19,19 +19,13 @@ from automation.api_types.rollouts import ReplayTestJson
 from automation.errors import ReplayTestUnavailable
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, split_runtime, version_key
 from components import naming
-from kn_lambda import rollout
-from kn_lambda.client import Service, build_event, connect_service, function_path
-from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_labels import add_stage_column
-from kn_lambda.function_names import name_of, qualify_tenant
-from kn_lambda.output import Output, sanitize, table
-from kn_lambda.plans import COMMAND_TYPE_PREFIX
-from kn_lambda.prompts import confirm
-from kn_lambda.responses import Response
-from kn_lambda.run_formatting import describe_difference
-from kn_lambda.sbom import PackageQuery, fetch_sbom
-from kn_lambda.targets import announce_targets
-from kn_lambda.upgrade_outcomes import (
+from kn_lambda.api.client import Service, build_event, connect_service, function_path
+from kn_lambda.api.responses import Response
+from kn_lambda.api.sbom import PackageQuery, fetch_sbom
+from kn_lambda.api.targets import announce_targets
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import COMMAND_TYPE_PREFIX
+from kn_lambda.deployments.upgrade_outcomes import (
     EVENT_ID_PREFIX,
     Outcome,
     State,
@@ -39,6 +33,12 @@ from kn_lambda.upgrade_outcomes import (
     find_outcome,
     is_rebuild_due,
 )
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.project.function_names import name_of, qualify_tenant
+from kn_lambda.terminal.function_labels import add_stage_column
+from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.prompts import confirm
+from kn_lambda.views.run_formatting import describe_difference
 
 _POLL_SECONDS: Final = 0.5
 _SECONDS_PER_FUNCTION: Final = 0.1

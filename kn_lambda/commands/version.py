@@ -14,10 +14,10 @@ def overview() -> str:
 
 
 def _control_plane_version() -> str:
-    from kn_lambda.client import Service
+    from kn_lambda.api.client import Service
+    from kn_lambda.config.settings import resolve_settings
     from kn_lambda.errors import CommandError
-    from kn_lambda.output import sanitize
-    from kn_lambda.settings import resolve_settings
+    from kn_lambda.terminal.output import sanitize
 
     try:
         settings = resolve_settings({}, os.environ, Path.cwd())

@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 from engine.provider import CheckFailure, CheckResult, Properties
 from engine.values.model import contains_unknown, secret, unwrap
 from kn_common.kubernetes_client import progress
-from kn_lambda.client import Service
+from kn_lambda.api.client import Service
+from kn_lambda.api.responses import Response
+from kn_lambda.config.settings import normalize_url, resolve_settings
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.responses import Response
-from kn_lambda.settings import normalize_url, resolve_settings
 
 CONFIG_KEYS: Final = ("context", "kubeContext", "server", "tenant", "token")
 

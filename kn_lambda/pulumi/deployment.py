@@ -18,23 +18,30 @@ from engine.provider import Properties
 from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
 from kn_common.kubernetes_client import progress
-from kn_lambda import git, rollout
-from kn_lambda.client import function_path
+from kn_lambda.api.client import function_path
+from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
-from kn_lambda.durable_functions import infer_durable_spec
+from kn_lambda.deployments import rollout
+from kn_lambda.deployments.plans import other_user_flag, send_change, show_plan
+from kn_lambda.deployments.uploads import (
+    confirm_overwrite,
+    describe_overwrite,
+    find_current,
+    pack_code,
+    upload,
+)
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import default_flags
-from kn_lambda.function_checks import explain_rejection, find_warnings, translate_spec
-from kn_lambda.function_secrets import function_secret_name
-from kn_lambda.function_yaml import read_manifest
-from kn_lambda.output import Output, sanitize
-from kn_lambda.plans import other_user_flag, send_change, show_plan
+from kn_lambda.project import git
+from kn_lambda.project.durable_functions import infer_durable_spec
+from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
+from kn_lambda.project.function_yaml import read_manifest
+from kn_lambda.project.spec_variables import expand_secrets
+from kn_lambda.project.stage_overrides import apply_override
 from kn_lambda.pulumi.connection import Connection
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
-from kn_lambda.spec_variables import expand_secrets
-from kn_lambda.stage_overrides import apply_override
-from kn_lambda.uploads import confirm_overwrite, describe_overwrite, find_current, pack_code, upload
+from kn_lambda.terminal.flags import default_flags
+from kn_lambda.terminal.output import Output, sanitize
 
 _EVENT_TYPE: Final = "function.deploy"
 """This event type replaces all settings, so it also reverts those that were changed with flags."""

@@ -26,9 +26,8 @@ from engine.reporting.masking import masking
 from engine.state import urns
 from engine.values.model import UNKNOWN, contains_unknown, unwrap
 from kn_common.kubernetes_client import progress
+from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_secrets import function_secret_name
-from kn_lambda.output import sanitize_lines
 from kn_lambda.pulumi.connection import Connection, check_config
 from kn_lambda.pulumi.declarations import Declaration, Declarations
 from kn_lambda.pulumi.deployment import (
@@ -50,6 +49,7 @@ from kn_lambda.pulumi.inputs import (
 )
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+from kn_lambda.terminal.output import sanitize_lines
 
 
 class FunctionProvider:

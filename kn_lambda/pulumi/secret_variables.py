@@ -14,8 +14,8 @@ from typing import Final
 from automation.api_types.functions import RevisionJson
 from engine.provider import Properties
 from engine.values.model import Secret
+from kn_lambda.api.function_secrets import ClusterSecret, SecretOwner
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_secrets import ClusterSecret, SecretOwner
 from kn_lambda.pulumi.connection import Connection
 
 _KEY: Final = re.compile(r"pulumi\.(?P<variable>.+)\.(?P<number>[0-9]+)")

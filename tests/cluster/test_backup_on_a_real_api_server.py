@@ -14,7 +14,7 @@ import pytest
 
 from automation.adapters.kubernetes.token_storage import CONFIG_MAP, DOCUMENT_KEY
 from components.manifests import stores
-from kn_lambda.environment_project import write_project
+from kn_lambda.scaffolding.environment_project import write_project
 from tests import minio
 from tests.components.pulumi_mocks import ROOT
 from tests.waiting import eventually

@@ -19,8 +19,8 @@ from components.gitops import Gitops, GitopsArgs
 from components.manifests import flux
 from components.manifests.flux import BUILD, LIFECYCLE, SECURITY
 from engine import Engine, FileBackend, StackRef
-from kn_lambda import local_platforms
-from kn_lambda.settings import state_folder
+from kn_lambda.config import local_platforms
+from kn_lambda.config.settings import state_folder
 from local.processes import Session
 from tests.automation import factories
 from tests.automation.outbox.test_sent_events import BUILT, FAILED, Emission, observe, pending

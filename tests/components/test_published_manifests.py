@@ -7,7 +7,7 @@ import pytest
 from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
 from components.manifests.operator_objects import identify
 from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, KNATIVE_OPERATOR
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from tests.cluster.release_mirror import list_release_objects
 from tests.components.pulumi_mocks import environment
 from tests.infrastructure.layout import Layout

@@ -6,7 +6,7 @@ import pytest
 
 from components.settings import KEYS, SettingsError, token_rules
 from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
-from kn_lambda.environment_project import NEW_RABBITMQ_IMAGE, NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_RABBITMQ_IMAGE, NEW_STACK_DEFAULTS
 from tests.components.examples import UNWATCHED
 from tests.components.pulumi_mocks import ROOT, environment, is_secret, parse
 

@@ -6,7 +6,7 @@ from components import naming
 from components.manifests.broker import name_exchange
 from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.settings import EVENT_TYPES, RESPONSES, SettingsError
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from service.config.settings import read as read_service
 from tests.components.manifest_assertions import variables
 from tests.components.pulumi_mocks import environment, parse

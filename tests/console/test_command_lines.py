@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from kn_lambda.flags import build_parser
+from kn_lambda.terminal.flags import build_parser
 from service.console.command_lines import format_command
 
 

@@ -7,8 +7,8 @@ import pytest
 
 from automation.source.code import in_memory
 from automation.source.languages import detect
-from kn_lambda import starters
-from kn_lambda.flags import FLAGS
+from kn_lambda.scaffolding import starters
+from kn_lambda.terminal.flags import FLAGS
 from service.console.starter_code import LANGUAGES, TEMPLATES, load_starter
 
 

@@ -2,7 +2,7 @@
 
 from automation.durable import open_runs, operations
 from automation.events.configuration import Durable
-from kn_lambda.project_files import collect_contents
+from kn_lambda.project.project_files import collect_contents
 from tests.docs.pages import blocks, find_numbers, read_page, rows, section
 
 PAGE = read_page("guides/durable-functions.md")

@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from kn_lambda.function_yaml import read_manifest
+from kn_lambda.project.function_yaml import read_manifest
 from tests.docs.pages import PAGES, ROOT, blocks, read_page
 from tests.docs.specifications import parse_command, with_code
 from tests.kn_lambda.cli_helpers import parse_command_line

@@ -4,7 +4,7 @@ import jsonschema
 import pytest
 
 from automation import schemas
-from kn_lambda.function_yaml import read_manifest
+from kn_lambda.project.function_yaml import read_manifest
 from tests.docs.generate import function_yaml
 from tests.docs.generate.__main__ import GENERATORS
 from tests.docs.specifications import parse_command, with_code

@@ -16,9 +16,9 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from kn_lambda import local_platforms
+from kn_lambda.config import local_platforms
+from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import Exit
-from kn_lambda.settings import state_folder
 from local.client import Client, selector
 from local.deploy import TENANT, Deployment, Example
 from local.emulator.http_server import HttpServer

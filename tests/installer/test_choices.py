@@ -4,7 +4,7 @@ import json
 
 from components.settings import PlatformSettings
 from installer.choices import choose_configuration
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from tests.automation.tables import cases
 from tests.doctor.test_checks import DEFAULT, FAST, GP2, cluster, make_object, running
 

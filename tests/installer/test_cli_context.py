@@ -1,5 +1,5 @@
 from installer.cli_context import save_context
-from kn_lambda.settings import config_file, read_config, write_config
+from kn_lambda.config.settings import config_file, read_config, write_config
 
 KUBE = {"context": "kind", "namespace": "knative-lambda-dev"}
 

@@ -10,7 +10,7 @@ import yaml
 from components.settings.installation import ENV_UP
 from engine.cli.main import main as run_engine
 from installer import bundle, command
-from kn_lambda.environment_project import write_project
+from kn_lambda.scaffolding.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
 
 pytestmark = pytest.mark.usefixtures("fast_keys")

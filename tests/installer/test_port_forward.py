@@ -7,7 +7,7 @@ import pytest
 
 from components.manifests.network_policies import API_HTTP
 from installer import port_forward
-from kn_lambda import port_forwarding
+from kn_lambda.api import port_forwarding
 
 
 def make_api(service_ports, pod_ports):

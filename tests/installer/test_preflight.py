@@ -14,7 +14,7 @@ from engine.cli.exit_codes import CliError
 from engine.cli.main import main as run_engine
 from engine.cli.session import GlobalFlags, Session
 from installer import preflight
-from kn_lambda.environment_project import write_project
+from kn_lambda.scaffolding.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
 from tests.doctor.test_checks import cluster, node
 

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 import pytest
 
-from kn_lambda import local_platforms
+from kn_lambda.config import local_platforms
 from kn_lambda.errors import CommandError
-from kn_lambda.flags import build_parser
 from kn_lambda.main import _resolve_command, main
+from kn_lambda.terminal.flags import build_parser
 from tests.automation import tables
 from tests.servers import serve_in_thread
 

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda import client, file_changes, progress, responses, restoration, rollout, targets
+from kn_lambda.api import client, responses, targets
 from kn_lambda.commands import build, env_restore
-from kn_lambda.settings import Settings
+from kn_lambda.config.settings import Settings
+from kn_lambda.deployments import progress, restoration, rollout
+from kn_lambda.dev import file_changes
 from tests.kn_lambda.cli_helpers import Clock, isolate_home, run_command_line, serving, write_files
 from tests.kn_lambda.dev_helpers import Dev
 

@@ -9,11 +9,11 @@ from unittest.mock import Mock
 import pytest
 
 from kn_common.ports import reserve_port
-from kn_lambda import responses
-from kn_lambda.client import Service, build_event
+from kn_lambda.api import responses
+from kn_lambda.api.client import Service, build_event
+from kn_lambda.api.proxies import Endpoint
+from kn_lambda.config.settings import Settings
 from kn_lambda.errors import Exit
-from kn_lambda.proxies import Endpoint
-from kn_lambda.settings import Settings
 from service import VERSION
 from service.http.errors import NotFound, raise_routing_error
 from tests.automation.tables import cases

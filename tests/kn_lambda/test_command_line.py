@@ -6,11 +6,11 @@ import sys
 from importlib import import_module
 
 from kn_lambda.command_list import ALIASES, COMMANDS
-from kn_lambda.conditions import use_documented_name
 from kn_lambda.errors import Exit
-from kn_lambda.flags import EXAMPLES, FLAGS, build_parser
-from kn_lambda.function_names import fill_default_name, name_from_folder
-from kn_lambda.output import format_pairs, sanitize, sanitize_lines, table
+from kn_lambda.project.function_names import fill_default_name, name_from_folder
+from kn_lambda.terminal.flags import EXAMPLES, FLAGS, build_parser
+from kn_lambda.terminal.output import format_pairs, sanitize, sanitize_lines, table
+from kn_lambda.views.conditions import use_documented_name
 from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (

@@ -10,12 +10,12 @@ import pytest
 
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
-from kn_lambda.applications import find_application
-from kn_lambda.client import Service
-from kn_lambda.durable_functions import infer_durable_spec
+from kn_lambda.api.client import Service
 from kn_lambda.errors import Exit
-from kn_lambda.git import commit_of, is_commit_missing
-from kn_lambda.gitignore import remedy_for_missing
+from kn_lambda.project.applications import find_application
+from kn_lambda.project.durable_functions import infer_durable_spec
+from kn_lambda.project.git import commit_of, is_commit_missing
+from kn_lambda.project.gitignore import remedy_for_missing
 from tests.automation import factories
 from tests.automation.functions.rollouts import CANARY, after_ready, healthy_state, image, run
 from tests.automation.tables import cases

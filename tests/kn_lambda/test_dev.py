@@ -17,11 +17,11 @@ import pytest
 from automation.source.nodejs import COMPILER
 from kn_common.ports import reserve_port
 from kn_lambda import child_processes
-from kn_lambda.dev_ports import Ports
-from kn_lambda.dev_process import wait_until_ready
+from kn_lambda.dev.file_changes import FolderWatcher
+from kn_lambda.dev.ports import Ports
+from kn_lambda.dev.process import wait_until_ready
 from kn_lambda.errors import Exit
-from kn_lambda.file_changes import FolderWatcher
-from kn_lambda.project_files import list_files
+from kn_lambda.project.project_files import list_files
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import CALL, Like, containing, ctrl_c, handlers, write_files
 from tests.kn_lambda.dev_helpers import AS_A_SHELL
@@ -285,7 +285,7 @@ def test_restarts_after_a_change_during_a_failing_start(dev, here, monkeypatch):
 
     processes = []
     monkeypatch.setattr(FolderWatcher, "has_changed", fix_while_the_process_exits)
-    monkeypatch.setattr("kn_lambda.dev_runner.wait_until_ready", record_process)
+    monkeypatch.setattr("kn_lambda.dev.runner.wait_until_ready", record_process)
     assert dev(failing, {})[0] == [2]
 
 

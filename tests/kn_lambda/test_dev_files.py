@@ -5,7 +5,7 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from kn_lambda.dev_debugging import report_path_mapping, stable_work_dir
+from kn_lambda.dev.debugging import report_path_mapping, stable_work_dir
 from tests.kn_lambda.cli_helpers import containing, handlers, write_files
 from tests.kn_lambda.dev_helpers import AVAILABLE, post
 

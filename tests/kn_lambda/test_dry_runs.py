@@ -5,7 +5,7 @@ from pathlib import Path
 
 from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import Exit
-from kn_lambda.flags import build_parser
+from kn_lambda.terminal.flags import build_parser
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, page, parse_command_line
 

@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from components.settings import KEYS
-from kn_lambda import environment_project, platform_code
+from kn_lambda import platform_code
+from kn_lambda.scaffolding import environment_project
 from tests.components.pulumi_mocks import parse
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, Installed, build_wheel

@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.events.types import TYPES
 from automation.invocations.function_events import check_event
 from kn_lambda import EmitError
-from kn_lambda.dev_router import Router
+from kn_lambda.dev.router import Router
 from kn_lambda.platform_code import ROOT
 from kn_lambda.testing import FakeContext
 from local.emulator.eventing import messages

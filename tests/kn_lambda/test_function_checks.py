@@ -2,7 +2,7 @@
 
 from automation.errors import InvalidEvent
 from automation.events.parser import parse
-from kn_lambda.function_checks import find_warnings, validate_locally
+from kn_lambda.project.function_checks import find_warnings, validate_locally
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like, containing, json_response, write_files
 

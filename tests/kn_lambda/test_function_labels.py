@@ -4,7 +4,7 @@ from contextvars import copy_context
 
 import pytest
 
-from kn_lambda.function_labels import add_stage_column, label_functions, remember_tenant
+from kn_lambda.terminal.function_labels import add_stage_column, label_functions, remember_tenant
 from tests.kn_lambda.cli_helpers import containing, json_response
 
 BUILD = {"build_id": "build-1", "parser_id": "api", "status": "succeeded", "duration": 0, "message": ""}

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kn_lambda.function_yaml import read_manifest
+from kn_lambda.project.function_yaml import read_manifest
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import raises_command_error, write_files
 

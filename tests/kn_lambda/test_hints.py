@@ -6,9 +6,9 @@ import shlex
 from contextvars import copy_context
 
 from automation.functions.description import describe
-from kn_lambda import conditions
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
-from kn_lambda.hints import make_copyable, remember_invocation
+from kn_lambda.terminal.hints import make_copyable, remember_invocation
+from kn_lambda.views import conditions
 from tests.automation import factories
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (

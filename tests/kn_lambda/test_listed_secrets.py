@@ -3,8 +3,8 @@
 import pytest
 
 from kn_lambda.errors import Exit
-from kn_lambda.function_yaml import read_manifest
-from kn_lambda.spec_variables import reference_secret, variables_of
+from kn_lambda.project.function_yaml import read_manifest
+from kn_lambda.project.spec_variables import reference_secret, variables_of
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, raises_command_error, write_files
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from kn_lambda.monorepo_files import find_dependencies, merge_contents
-from kn_lambda.project_files import collect_contents
+from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
+from kn_lambda.project.project_files import collect_contents
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import PYTHON, Like, git, tree, write_files
 

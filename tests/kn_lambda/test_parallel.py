@@ -3,7 +3,7 @@
 import contextlib
 import threading
 
-from kn_lambda.parallel import MAX_THREADS, start_all
+from kn_lambda.deployments.parallel import MAX_THREADS, start_all
 
 
 def test_interrupt_neither_waits_for_running_work_nor_starts_more():

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda.git import commit_of
-from kn_lambda.project_files import collect_contents, list_files, pack
+from kn_lambda.project.git import commit_of
+from kn_lambda.project.project_files import collect_contents, list_files, pack
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import NODEJS, PYTHON, git, handlers, raises_command_error, tree, write_files
 

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from kn_lambda.client import Service
+from kn_lambda.api.client import Service
+from kn_lambda.config.settings import config_file, resolve_settings
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.settings import config_file, resolve_settings
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, write_files
 

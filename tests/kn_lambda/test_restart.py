@@ -12,9 +12,9 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import summary
 from automation.functions.description import describe
 from automation.functions.texts import secret_set_command
+from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.commands import missing_secrets
 from kn_lambda.errors import Exit
-from kn_lambda.function_secrets import function_secret_name
 from tests.automation import factories
 from tests.automation.functions.rollouts import run
 from tests.automation.tables import cases

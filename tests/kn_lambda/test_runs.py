@@ -7,8 +7,8 @@ import re
 import pytest
 
 from kn_lambda.errors import Exit
-from kn_lambda.output import Output
-from kn_lambda.run_formatting import format_log_line, format_run
+from kn_lambda.terminal.output import Output
+from kn_lambda.views.run_formatting import format_log_line, format_run
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like, containing, handlers, json_response, page, write_files
 

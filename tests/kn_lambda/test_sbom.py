@@ -2,8 +2,8 @@
 
 import pytest
 
+from kn_lambda.api.sbom import PackageQuery
 from kn_lambda.errors import CommandError
-from kn_lambda.sbom import PackageQuery
 
 FROM_OPENSSL = [{"name": "aquasecurity:trivy:SrcName", "value": "openssl"}]
 

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from kn_lambda import prompts, secret_input
+from kn_lambda.terminal import prompts, secret_input
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, raises_command_error
 
@@ -16,7 +16,7 @@ PEM = "-----BEGIN TEST KEY-----\nQUFB\nQkJC\n-----END TEST KEY-----\n"
 PASTE = "\x1b[200~{}\x1b[201~"
 PROGRAM = """
 import sys
-from kn_lambda import prompts
+from kn_lambda.terminal import prompts
 from kn_lambda.errors import CommandError
 try:
     sys.stdout.buffer.write(prompts.read_secret("value"))

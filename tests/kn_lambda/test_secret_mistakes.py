@@ -4,8 +4,9 @@ import sys
 
 import pytest
 
-from kn_lambda import secret_input, targets
+from kn_lambda.api import targets
 from kn_lambda.errors import Exit
+from kn_lambda.terminal import secret_input
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, page, write_files
 

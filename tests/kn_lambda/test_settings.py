@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from kn_lambda.config.local_platforms import Addresses, advertise, register
+from kn_lambda.config.settings import config_file, read_config, resolve_settings, state_folder
 from kn_lambda.errors import Exit
-from kn_lambda.local_platforms import Addresses, advertise, register
-from kn_lambda.settings import config_file, read_config, resolve_settings, state_folder
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, raises_command_error, write_files, write_platform_files
 

@@ -2,13 +2,13 @@
 
 import json
 
-from kn_lambda.client import connect_service
+from kn_lambda.api.client import connect_service
 from kn_lambda.commands.deploy import build_event_data
+from kn_lambda.config.settings import resolve_settings
 from kn_lambda.errors import Exit
-from kn_lambda.flags import build_parser
-from kn_lambda.function_names import qualify_name
-from kn_lambda.output import Output
-from kn_lambda.settings import resolve_settings
+from kn_lambda.project.function_names import qualify_name
+from kn_lambda.terminal.flags import build_parser
+from kn_lambda.terminal.output import Output
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, page, raises_command_error, write_files
 

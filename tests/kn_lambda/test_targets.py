@@ -6,10 +6,10 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from components import stages
-from kn_lambda import targets
+from kn_lambda.api import targets
 from kn_lambda.errors import Exit
-from kn_lambda.flags import FLAGS, list_options
 from kn_lambda.similar_names import find_similar, resembles_production
+from kn_lambda.terminal.flags import FLAGS, list_options
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, handlers, json_response, write_files
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda.settings import resolve_settings
+from kn_lambda.config.settings import resolve_settings
 from local import commands, stack, unused_images
 from local.api_tokens import tokens_file, write_token_list
 from local.emulator.addresses import Addresses

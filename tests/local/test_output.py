@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from rich.console import Console
 from rich.text import Text
 
-from kn_lambda.flags import build_parser
+from kn_lambda.terminal.flags import build_parser
 from local import commands
 from local.deploy import find_mismatches
 from local.progress import Phase, Timeline, literal_text, phase_table, renderer

@@ -12,8 +12,8 @@ import uuid
 
 import pytest
 
-from kn_lambda import local_platforms
-from kn_lambda.settings import state_folder
+from kn_lambda.config import local_platforms
+from kn_lambda.config.settings import state_folder
 from tests import salts
 from tests.kn_lambda.cli_helpers import ROOT, isolate_home, run_command_line, write_files
 from tests.pulumi_resource.stacks import ENGINE, Stack

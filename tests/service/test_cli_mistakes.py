@@ -24,7 +24,7 @@ async def connect(terminal, monkeypatch):
     async def connect(world):
         kn = await terminal(world)
         monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
-        monkeypatch.setattr("kn_lambda.prompts.read_secret", lambda label, may_ask: b"s3cret")
+        monkeypatch.setattr("kn_lambda.terminal.prompts.read_secret", lambda label, may_ask: b"s3cret")
         return lambda line: kn(*line.split())
 
     return connect

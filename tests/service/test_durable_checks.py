@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from automation.durable.runs import DurableRuns
-from kn_lambda.client import Service
+from kn_lambda.api.client import Service
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
-from kn_lambda.output import Output
-from kn_lambda.settings import resolve_settings
+from kn_lambda.config.settings import resolve_settings
+from kn_lambda.terminal.output import Output
 from tests.automation.durable.sample_function import SampleFunction, newer, renamed
 from tests.automation.tables import cases
 

@@ -8,7 +8,7 @@ from automation.events.model import FunctionId
 from automation.functions.inputs import RolloutObserved
 from components.settings.tenants import TenantSettings
 from installer.lagging_functions import wait_in_context
-from kn_lambda.settings import config_file, write_config
+from kn_lambda.config.settings import config_file, write_config
 from service.app import create_app
 from tests.service.clients import settings_of_app
 from tests.service.rest_harness import TOKEN, bearer, client_of, serving

@@ -115,7 +115,7 @@ async def run(terminal, monkeypatch):
     async def run(world, line, value=b""):
         kn = await terminal(world)
         monkeypatch.setenv("KN_LAMBDA_TOKEN", ACME)
-        monkeypatch.setattr("kn_lambda.prompts.read_secret", lambda label, may_ask: value)
+        monkeypatch.setattr("kn_lambda.terminal.prompts.read_secret", lambda label, may_ask: value)
         command = asyncio.ensure_future(kn("secret", *line.split(), "--tenant", "acme"))
         while not (await asyncio.wait([command], timeout=0.02))[0]:
             await world.settle()

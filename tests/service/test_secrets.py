@@ -18,7 +18,7 @@ def world(make):
 async def test_secret_commands_need_no_cluster(world, terminal, monkeypatch):
     kn, stored = await terminal(world), world.secret_storage.values
     monkeypatch.setenv("KN_LAMBDA_TOKEN", ACME)
-    monkeypatch.setattr("kn_lambda.prompts.read_secret", lambda label, may_ask: b"s3cret")
+    monkeypatch.setattr("kn_lambda.terminal.prompts.read_secret", lambda label, may_ask: b"s3cret")
 
     assert ((await kn("secret", "set", "acme/hello", "API_KEY", "--dry-run"))[0], stored) == (0, {})
     assert (await kn("secret", "set", "shop/payroll", "API_KEY"))[0] == 6

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from doctor import command as doctor_command
 from engine.cli import arguments as engine_arguments
-from kn_lambda import flags
 from kn_lambda.command_list import ALIASES, COMMANDS, SECTIONS
+from kn_lambda.terminal import flags
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "cli.md"
 

@@ -8,9 +8,9 @@ import signal
 
 import pytest
 
-from kn_lambda import restoration
-from kn_lambda.client import Service
-from kn_lambda.settings import Settings
+from kn_lambda.api.client import Service
+from kn_lambda.config.settings import Settings
+from kn_lambda.deployments import restoration
 from local.client import JOBS, SERVICES, TRIGGERS, Client
 from local.deploy import TENANT, Deployment, Example
 from local.emulator.addresses import OBJECTS

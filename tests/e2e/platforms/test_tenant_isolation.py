@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from kn_lambda import local_platforms
-from kn_lambda.settings import state_folder
+from kn_lambda.config import local_platforms
+from kn_lambda.config.settings import state_folder
 from local import events_example, stack_configuration
 from local.client import Client
 from local.deploy import Deployment, Example

@@ -1,0 +1,1 @@
+"""Sends requests to the control plane and to the Kubernetes API."""

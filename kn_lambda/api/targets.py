@@ -1,0 +1,208 @@
+"""Names the tenant and the stage that a command changes, and questions a target that looks like a mistake.
+
+`connect_service` does this for every command that accepts `--dry-run`, so a new command needs no call of its
+own. Only a command that finds its target in a file or in data calls `announce_targets` itself.
+"""
+
+import contextlib
+import re
+from argparse import Namespace
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
+
+from automation.api_types.plans import PendingPlanJson
+from components import stages
+from kn_lambda.api.responses import NO_SERVER_ERRORS
+from kn_lambda.config.settings import Settings, parse_stage
+from kn_lambda.errors import CommandError
+from kn_lambda.project.function_names import require_tenant
+from kn_lambda.similar_names import find_similar, resembles_production
+from kn_lambda.terminal.function_labels import remember_tenant
+from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.prompts import can_prompt, confirm
+
+if TYPE_CHECKING:
+    from kn_lambda.api.client import Service
+
+_CREATING_COMMANDS: Final = ("deploy", "plan", "secret set", "secret import")
+"""The commands that create their stage and tenant if these do not exist, and their previews."""
+_NO_ACCESS_STATUSES: Final = (401, 403, 404, 405)
+"""The token or the release of the control plane rules out a lookup. The command itself reports that."""
+_PRODUCTION_WORDS: Final = (stages.PRODUCTION, "prod", "prd", "live")
+_NON_PRODUCTION_WORDS: Final = (
+    *("staging", "stage", "stg", "preview", "sandbox", "qa", "uat", "test", "testing"),
+    *("dev", "development", "local", "example", "sample"),
+)
+"""Words in the name of a .env file that say what its values are for."""
+
+
+def announce_arguments(service: "Service", args: Namespace) -> None:
+    """Announce the targets that the arguments of a changing command select. Raises CommandError."""
+    is_change = "plan" in args and (args.command != "diff" or args.drift)
+    if not is_change or "folder" in args:  # A function.yaml may name the tenant.
+        return
+    tenant_ids: list[str] = []
+    with contextlib.suppress(CommandError):  # The command explains an invalid argument better.
+        tenant_ids = list(_find_targets(service, args))
+    announce_targets(service, args, tenant_ids)
+
+
+def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) -> None:
+    """Print the tenant and the stage of tenant IDs or full function names, each once.
+
+    A doubtful target needs a confirmation on a terminal, and gets a warning elsewhere. Raises CommandError if
+    the user declines. `args.has_doubtful_target` then tells the command not to suggest further steps there.
+    """
+    output = _create_output(args)
+    for tenant_id, name in {name.partition("/")[0]: name for name in names}.items():
+        remember_tenant(tenant_id)
+        output.info(sanitize(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}"))
+        doubts = list(_find_contradictions(service.settings, tenant_id))
+        # A deployed function proves that its stage exists, which saves listing the stages.
+        if args.command in _CREATING_COMMANDS and not ("/" in name and service.has_revision(name)):
+            doubts += _check_existence(service, args, tenant_id)
+        if args.command == "secret import":
+            doubts += _check_file_name(service, args, tenant_id)
+        for doubt in doubts:
+            output.warn(doubt)
+            args.has_doubtful_target = True
+        if doubts and not args.plan and can_prompt(args, output):
+            question = sanitize(f"continue with {describe_target(tenant_id)}")
+            confirm(question, Namespace(**{"yes": False, **vars(args)}), output)
+
+
+def describe_target(tenant_id: str) -> str:
+    """Return the tenant and the stage of a tenant ID in words."""
+    tenant, stage = stages.split_tenant(tenant_id)
+    return f"{f'tenant {tenant}' if tenant else 'no tenant'}, stage {stage or stages.PRODUCTION}"
+
+
+def describe_scope(scope: str) -> str:
+    """Return the tenants and the stages that a token can access in words."""
+    tenant, _, stage = scope.partition(stages.SEPARATOR)
+    return f"{f'tenant {tenant}' if tenant else 'all tenants'}, {f'stage {stage}' if stage else 'all stages'}"
+
+
+def _create_output(args: Namespace) -> Output:
+    return Output(quiet=args.quiet, colour=args.color)
+
+
+def _describe_context(settings: Settings) -> str:
+    """Name the context only if it has selected the control plane."""
+    origin = settings.origins.get("server") or settings.origins.get("kube", "")
+    return f", context {settings.context}" if origin.startswith("context ") else ""
+
+
+def _find_targets(service: "Service", args: Namespace) -> Iterator[str]:
+    """Yield a tenant ID or a full function name for each object in the arguments. Raises CommandError."""
+    values = vars(args)
+    build = values.get("build", "")
+    if values.get("shared") or values.get("release"):
+        yield require_tenant(service.settings)
+    elif "stage_name" in values:
+        tenant = stages.owner_of(require_tenant(service.settings))
+        yield stages.join_tenant(tenant, parse_stage(args.stage_name, "NAME"))
+    elif names := values.get("names"):
+        yield from map(service.qualify_name, names)
+    elif build.startswith("build-") and "/" not in build:
+        yield from _tenants_of([_look_up(service, args, f"/builds/{quote(build, safe='')}")])
+    elif run := values.get("run"):
+        yield from _tenants_of([_look_up(service, args, f"/runs/{quote(run, safe='')}")])
+    elif plan_id := values.get("pending_plan"):
+        prefix = f"plan-{plan_id.removeprefix('plan-')}"
+        plans: Iterable[PendingPlanJson] = _look_up(service, args, "/plans").get("plans", ())
+        matches = [plan for plan in plans if plan["plan_id"].startswith(prefix)]
+        yield from _tenants_of(matches if len(matches) == 1 else ())
+    elif name := values.get("name") or build or values.get("all"):
+        yield service.qualify_name(name)
+
+
+def _tenants_of(records: Iterable[Mapping[str, Any]]) -> list[str]:
+    return [record["third_party_id"] for record in records if "third_party_id" in record]
+
+
+def _find_contradictions(settings: Settings, tenant_id: str) -> Iterator[str]:
+    """Yield how a target differs from the selection. An ID or a full name can belong to any stage."""
+    tenant, stage = stages.split_tenant(tenant_id)
+    is_flag = settings.origins.get("stage") == "flag"
+    if stage != settings.stage and (is_flag or not stage):
+        yield (
+            f"the stage {settings.stage or stages.PRODUCTION} is selected, but this command acts on "
+            f"{stage or stages.PRODUCTION}"
+        )
+    if settings.tenant_flag and tenant != stages.owner_of(settings.tenant_flag):
+        yield f"--tenant is {settings.tenant_flag}, but this command acts on the tenant {tenant}"
+
+
+def _check_file_name(service: "Service", args: Namespace, tenant_id: str) -> Iterator[str]:
+    """Yield a warning if a file for another stage goes to production, or the reverse."""
+    path, stage = Path(args.file), stages.stage_of(tenant_id)
+    words = re.findall(r"[a-z0-9]+", (path.parent.name if path.name == ".env" else path.name).lower())
+
+    def find_in_name(names: Iterable[str]) -> str:
+        return next((name for name in names if f"-{name}-" in f"-{'-'.join(words)}-"), "")
+
+    if find_in_name([stage] if stage else _PRODUCTION_WORDS):
+        return
+    if stage:
+        other = find_in_name(_PRODUCTION_WORDS)
+    else:
+        listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages", ())
+        other = find_in_name([*(entry["stage"] for entry in listed), *_NON_PRODUCTION_WORDS])
+    if other:
+        yield f"{args.file} has `{other}` in its name, but this command acts on {stage or stages.PRODUCTION}"
+
+
+def _check_existence(service: "Service", args: Namespace, tenant_id: str) -> list[str]:
+    """Announce a new tenant or stage. Return a warning for each name that resembles another one."""
+    listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages")
+    if listed is None:
+        return []
+    existing = next((entry for entry in listed if entry["third_party_id"] == tenant_id), None)
+    # A stage that has only secrets may be the result of the same mistake in an earlier command.
+    if existing and existing["functions"]:
+        return []
+    visible = _look_up(service, args, "/stages").get("stages")
+    if visible is None:
+        return []
+    tenant, stage = stages.split_tenant(tenant_id)
+    # A token that is restricted to stages does not see the rest of its tenant.
+    is_new_tenant = all(entry["tenant"] != tenant for entry in visible) and bool(visible or not stage)
+    if not existing:
+        parts = [f"tenant {tenant}"] if is_new_tenant else []
+        parts += [f"stage {stage or stages.PRODUCTION}"] if stage or not is_new_tenant else []
+        verb = "would create" if args.plan else "creates"
+        _create_output(args).info(f"this command {verb} the new {' and the new '.join(parts)}")
+    deployed = [entry for entry in visible if entry["functions"]]
+    return list(_find_resemblances(tenant, stage, deployed, "has no functions" if existing else "is new"))
+
+
+def _find_resemblances(
+    tenant: str, stage: str, deployed: list[Mapping[str, Any]], state: str
+) -> Iterator[str]:
+    """Yield a warning if the tenant or the stage resembles one that has functions."""
+    own_stages = [entry["stage"] for entry in deployed if entry["tenant"] == tenant]
+    if not own_stages and tenant in (stages.PRODUCTION, *(entry["stage"] for entry in deployed)):
+        yield f"the tenant {tenant} {state}; did you mean --stage {tenant}?"
+    elif not own_stages and (similar := find_similar(tenant, (entry["tenant"] for entry in deployed))):
+        yield f"the tenant {tenant} {state}; did you mean {similar}?"
+    if stage and resembles_production(stage):
+        yield (
+            f"the stage {stage} {state}, and is separate from {stages.PRODUCTION}; "
+            f"did you mean --stage {stages.PRODUCTION}?"
+        )
+    elif stage and (similar := find_similar(stage, own_stages)):
+        yield f"the stage {stage} {state}; did you mean --stage {similar}?"
+
+
+def _look_up(service: "Service", args: Namespace, path: str, **query: str) -> Mapping[str, Any]:
+    """Return the object at a path, or nothing. A failure neither stops nor delays the command."""
+    try:
+        response = service.request("GET", path, query=query, accept=_NO_ACCESS_STATUSES, repeatable=False)
+        return {} if response.status in _NO_ACCESS_STATUSES else response.json()
+    except CommandError as error:
+        if not isinstance(error.__cause__, NO_SERVER_ERRORS):  # The command is about to report that.
+            _create_output(args).warn(f"cannot check the tenant and the stage: {error.message}")
+        return {}

@@ -1,0 +1,1 @@
+"""Changes functions, and follows each change to its outcome."""

@@ -1,0 +1,1 @@
+"""`kn-lambda dev`: runs functions on this machine, without a platform."""

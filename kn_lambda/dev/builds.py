@@ -1,0 +1,295 @@
+"""Prepares a function's code and packages on this machine, as its image build would."""
+
+import functools
+import os
+import re
+import shutil
+import sys
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from automation.events.configuration import (
+    MIXED_EVENT_CONFIGURATION,
+    NEW_FUNCTION_CONFIGURATION,
+    PAYLOAD_FORMAT_1,
+    WITH_AWS_VARIABLES,
+    Configuration,
+)
+from automation.source import (
+    go,
+    go_programs,
+    language_versions,
+    languages,
+    monorepos,
+    nodejs,
+    python,
+    web_builds,
+)
+from automation.source.aws_lambda_code import is_aws_lambda_code, reads_payload_format_1
+from automation.source.dockerfile_parts import Toolchain
+from automation.source.go import GO_FOLDER, GO_MAIN
+from automation.source.go_files import HandlerLocation, locate_handler
+from automation.source.handler_files import SCRIPTS
+from automation.source.legacy_events import reads_envelope
+from automation.source.manifest_files import InvalidManifest
+from automation.source.start_commands import apply_command
+from components.manifests.function import OWN_SERVER
+from components.manifests.function_variables import RESERVED
+from kn_lambda import child_processes, platform_code
+from kn_lambda.dev.packages import find_venv_python, install_packages, reject_uninstalled_workspace
+from kn_lambda.dev.proxy import prepare_proxy
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.project.gitignore import MODULES, folders_up_to_root
+from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
+from kn_lambda.project.project_files import collect_contents, list_files, read_code, stale_build_warning
+from kn_lambda.project.spec_variables import variables_of
+
+_MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
+"""Captures the build stage's setup, its last command, and the final stage."""
+_COMPILER: Final = "compiler"
+
+Installer = Callable[[str], Path | None]
+"""Runs a stage's install steps. Returns the local equivalent of `/app`, or None if there are no steps."""
+
+
+def prepare_command(
+    folder: Path,
+    work_dir: Path,
+    explicit_handler: str,
+    report: Callable[[str], None],
+    spec: Mapping[str, Any],
+) -> tuple[list[str], str, Configuration]:
+    """Prepare the function, and return its command, handler and default configuration.
+
+    `work_dir` holds generated files. `explicit_handler` is the handler, if specified. `report` receives
+    progress messages for slow steps. Raises CommandError.
+    """
+    files = list_files(folder, explicit_handler)
+    code, _ = apply_command(read_code(files), explicit_handler)
+    dependencies = find_dependencies(folder, files.values())
+    try:
+        detected = languages.detect(code, None, explicit_handler)
+        handler_name = detected.name_for_wrapper(code)
+        language = detected.language.name
+        if detected.language is languages.DOCKERFILE:
+            return *prepare_proxy(folder, work_dir, explicit_handler, report), NEW_FUNCTION_CONFIGURATION
+        generators: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
+        generators = {
+            languages.GO.name: go.generate_files,
+            languages.NODEJS.name: functools.partial(nodejs.generate_files, web=detected.web),
+        }
+        # Unlike a slim image, this machine may have the tools needed to install packages from repositories.
+        image = language_versions.IMAGES[language].removesuffix("-slim")
+        if detected.language is languages.NODEJS:
+            image = f"node:{child_processes.run(['node', '--version'], folder).removeprefix('v')}"
+        tools = Toolchain(base_image=image, run_image=language_versions.IMAGES["alpine"])
+        entry, function_code = detected.entry, code
+        if dependencies.is_needed and detected.language is languages.GO:
+            files = merge_contents(
+                folder, collect_contents(folder, explicit_handler), dependencies, work_dir
+            ).files
+            code, _ = apply_command(read_code(files), explicit_handler)
+            entry = f"{monorepos.function_folder(code)}/{entry}"
+        # Add a default go.mod, as image builds do.
+        elif detected.language is languages.GO and languages.GO.manifest not in code:
+            (work_dir / "go.mod").write_bytes(go.GO_MOD)
+            files, code = {**files, "go.mod": work_dir / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
+        handler, build = generators.get(language, python.generate_files)(code, tools, entry, handler_name)
+    except (languages.UnknownLanguage, InvalidManifest) as error:
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
+    handler = detected.with_web_prefix(handler)
+    defaults = (
+        MIXED_EVENT_CONFIGURATION
+        if reads_envelope(function_code, detected.entry, handler)
+        else NEW_FUNCTION_CONFIGURATION
+    )
+    if reads_payload_format_1(function_code, detected.entry, handler):
+        defaults = replace(defaults, env=(*defaults.env, PAYLOAD_FORMAT_1))
+    if is_aws_lambda_code(function_code, detected.entry, handler):
+        defaults = replace(defaults, env=(*defaults.env, WITH_AWS_VARIABLES))
+    defaults = replace(defaults, env=(*defaults.env, *web_builds.start_variables(detected.web).items()))
+    wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
+    if language == languages.GO.name:
+        report(f"compiling {folder.name}")
+        start = go_programs.plan_start(code, entry, handler_name, monorepos.function_folder(code))
+        layout = locate_handler(code, entry)
+        return _compile_go(files, work_dir, wrapper, layout, build, start), handler, defaults
+    if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
+        shutil.copytree(wrapper, work_dir / "wrapper")
+    _remove_code(work_dir)
+    # A monorepo's package manager installs the packages, possibly in a parent folder.
+    search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
+    if language == languages.NODEJS.name:
+        package_root = next(
+            (candidate for candidate in search_folders if (candidate / MODULES).exists()), folder
+        )
+        if not (package_root / MODULES).exists():
+            reject_uninstalled_workspace(folder, dependencies, "npm install")
+        is_own_server = detected.application == OWN_SERVER
+        command = _nodejs_command(folder, work_dir, files, build, report, package_root, is_own_server)
+        return command, handler, defaults
+    environment = find_venv_python(search_folders)
+    if environment is None:
+        reject_uninstalled_workspace(
+            folder, dependencies, "uv sync, or with pip into a virtual environment named .venv"
+        )
+    python3 = shutil.which("python3") or sys.executable
+    app = None if environment else install_packages(folder, files, build, wrapper, python3, report)
+    if not (environment or app or (work_dir / "venv").exists()):
+        # An empty environment hides the packages on this machine, which the image will not have.
+        child_processes.run([python3, "-I", "-m", "venv", "--without-pip", "venv"], work_dir)
+    interpreter = str(environment or (app or work_dir) / "venv" / "bin" / "python")
+    root = dependencies.common_root(folder)
+    shared_folders = os.pathsep.join(str(parent) for parent in folder.parents if parent.is_relative_to(root))
+    defaults = replace(defaults, env=(*defaults.env, ("KNATIVE_LAMBDA_SHARED_FOLDERS", shared_folders)))
+    if step := web_builds.collectstatic_step(code, detected.web, ""):
+        # The step writes next to the settings, and must not modify the project.
+        _mirror_project(folder, files, work_dir / "code")
+        report(f"collecting the static files of {folder.name}")
+        variables = {**os.environ, **resolve_variables(spec, defaults)}
+        printed = child_processes.run([interpreter, *step], work_dir, variables)
+        report(printed.strip().rpartition("\n")[2])
+    else:
+        (work_dir / "code").symlink_to(folder)
+    return [interpreter, str(work_dir / "wrapper")], handler, defaults
+
+
+def _remove_code(work_dir: Path) -> None:
+    code = work_dir / "code"
+    code.unlink() if code.is_symlink() else shutil.rmtree(code, ignore_errors=True)
+
+
+def _mirror_project(folder: Path, files: Mapping[str, Path], target: Path) -> None:
+    """Link a project's files, including ignored top-level ones such as a database.
+
+    Modules are copied, because they find the project's folder by resolving their own path.
+    """
+    top_level = {path.name: path for path in folder.iterdir() if path.is_file()}
+    for name, path in {**top_level, **files}.items():
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        is_module = path.suffix in ("", ".py", ".jsx", ".tsx", *SCRIPTS)
+        shutil.copy(path, target / name) if is_module else (target / name).symlink_to(path)
+
+
+def _copy_files(files: Mapping[str, Path], target: Path) -> None:
+    for name, path in files.items():
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(path, target / name)
+
+
+def _compile_go(
+    files: Mapping[str, Path],
+    work_dir: Path,
+    wrapper: Path,
+    layout: HandlerLocation,
+    generated: Mapping[str, bytes],
+    start: go_programs.Start | None,
+) -> list[str]:
+    """Compile a Go function the same way as its image build, and return its command."""
+    build = work_dir / "build"
+    shutil.rmtree(build, ignore_errors=True)
+    _copy_files(files, build)
+    module, target = build / layout.module, str(work_dir / "program")
+    if start:
+        compile_to = ["sh", str(wrapper / go.PATCHED_GO), "build", "-o"]
+        child_processes.run([*compile_to, target, f"./{go.GO_PROXY_PACKAGE}"], wrapper)
+        for name, package in start.packages.items():
+            child_processes.run([*compile_to, str(work_dir / "bin" / name), "."], build / package)
+        return [target, *start.arguments]
+    shutil.copytree(wrapper, module / GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
+    main = generated[f"generated/{GO_MAIN}"]
+    package = layout.package if b"\tparser " not in main else f"{GO_FOLDER}/function"
+    (module / package).mkdir(exist_ok=True)
+    (module / package / GO_MAIN).write_bytes(main)
+    child_processes.run(["go", "build", "-o", target, f"./{package}"], module)
+    return [target]
+
+
+def resolve_variables(spec: Mapping[str, Any], defaults: Configuration) -> dict[str, str]:
+    """Return the default and spec variables, without the reserved ones.
+
+    Variables that reference Secrets are inherited from the shell instead.
+    """
+    variables = {**dict(defaults.env), **variables_of(spec.get("env"))}
+    return {
+        name: text or ""
+        for name, text in variables.items()
+        if name not in RESERVED and (text is None or isinstance(text, str))
+    }
+
+
+def _nodejs_command(
+    folder: Path,
+    work_dir: Path,
+    files: Mapping[str, Path],
+    build: Mapping[str, bytes],
+    report: Callable[[str], None],
+    package_root: Path,
+    is_own_server: bool,
+) -> list[str]:
+    """Return the command that serves a Node.js function. Raises CommandError.
+
+    `work_dir` contains the wrapper. `package_root` is the folder whose installed packages are used: the
+    function's own, or a parent in a monorepo.
+    """
+
+    def install(stage: str) -> Path | None:
+        text = {"Dockerfile": stage.encode()}
+        return install_packages(folder, files, {**build, **text}, work_dir / "wrapper", "node", report)
+
+    main, code, modules = str(work_dir / "wrapper" / "main.js"), work_dir / "code", work_dir / MODULES
+    modules.unlink(missing_ok=True)
+    text = build["Dockerfile"].decode()
+    if stages := _MULTI_STAGE_DOCKERFILE.fullmatch(text):
+        _build_nodejs(folder, package_root, work_dir, files, stages, install, report)
+        return ["node", "--enable-source-maps", main]
+    if warning := stale_build_warning(files):
+        report(warning)
+    app = None if (package_root / MODULES).exists() else install(text)
+    if app and is_own_server:  # Its processes resolve symlinks, and would not find the packages.
+        _mirror_project(folder, files, code)
+        (code / MODULES).symlink_to(app / "code" / MODULES)
+        return ["node", main]
+    code.symlink_to(folder)
+    if app is None:
+        return ["node", main]
+    # Node.js looks for packages in the code's parent folders. Here, those are the symlink's parents.
+    modules.symlink_to(app / "code" / MODULES)
+    return ["node", "--preserve-symlinks", main]
+
+
+def _build_nodejs(
+    folder: Path,
+    package_root: Path,
+    work_dir: Path,
+    files: Mapping[str, Path],
+    stages: re.Match[str],
+    install: Installer,
+    report: Callable[[str], None],
+) -> None:
+    """Build the code in a copy of the project, using its installed packages if it has any."""
+    preparation, build_command, final_stage = stages.groups()
+    code, compiler = work_dir / "code", work_dir / _COMPILER
+    _copy_files(files, code)
+    modules = package_root / MODULES
+    compiles = f"/{_COMPILER}\n" in preparation
+    tools = install(preparation) if compiles or not modules.exists() else None
+    if compiles and tools:
+        compiler.unlink(missing_ok=True)
+        compiler.symlink_to(tools / _COMPILER)
+    elif tools:
+        modules = tools / "code" / MODULES
+    if modules.exists():
+        (code / MODULES).symlink_to(modules)
+    report(f"building {folder.name}")
+    child_processes.run(["sh", "-c", build_command], work_dir)
+    if (
+        compiles
+        and not modules.exists()
+        and (app := install(final_stage.replace("--from=build /app/code", "code")))
+    ):
+        modules = app / "code" / MODULES
+    if modules.exists() and not (code / MODULES).exists():  # The project's own build removes it.
+        (code / MODULES).symlink_to(modules)

@@ -1,0 +1,1 @@
+"""Writes new projects, for functions and for environments."""

@@ -1,0 +1,213 @@
+"""Prints results to standard output and messages to standard error.
+
+Control characters in text from users and functions are escaped.
+"""
+
+import json
+import os
+import shutil
+import sys
+import unicodedata
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Any, Final, TextIO
+
+from kn_lambda.errors import CommandError
+from kn_lambda.redaction import redact
+from kn_lambda.terminal.function_labels import label_functions
+from kn_lambda.terminal.hints import make_copyable
+
+if TYPE_CHECKING:
+    from automation.logs.lines import Message
+
+TABLE: Final = "table"
+JSON: Final = "json"
+YAML: Final = "yaml"
+NAME: Final = "name"
+
+_COLOURS: Final = {"red": 31, "green": 32, "yellow": 33, "bold": 1, "dim": 2}
+_STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
+
+_CONTROLS: Final = {"Cc", "Cs", "Zl", "Zp"}
+"""Unicode categories of control characters, lone surrogates and line separators.
+
+Other invisible characters are kept, because emoji and many scripts use them as joiners.
+"""
+_BIDI_CONTROLS: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
+"""Bidirectional classes of the characters that change the text direction."""
+_MIN_COLUMN_WIDTH: Final = 30
+"""Minimum width of the last column. If there is less space, it is printed below its row."""
+_MAX_LISTED_NAMES: Final = 6
+
+
+@dataclass
+class Output:
+    """The output streams of a command."""
+
+    format: str = TABLE
+    quiet: bool = False
+    colour: str = "auto"
+    """When to use colours: always, never or auto."""
+    out: TextIO = field(default_factory=lambda: sys.stdout)
+    err: TextIO = field(default_factory=lambda: sys.stderr)
+
+    def result(self, data: Any, text: str = "", names: Iterable[str] = ()) -> None:
+        """Print a command's result as JSON, YAML, names, or text."""
+        if self.format == JSON:
+            self.out.write(json.dumps(data, indent=2, ensure_ascii=False) + "\n")
+        elif self.format == YAML:
+            import yaml
+
+            plain = json.loads(json.dumps(data))  # YAML cannot represent dict subclasses.
+            yaml.safe_dump(plain, self.out, sort_keys=False, allow_unicode=True)
+        elif self.format == NAME:
+            self.out.writelines(f"{sanitize(name)}\n" for name in names)
+        elif text:
+            self.out.write(text.rstrip("\n") + "\n")
+        self.out.flush()
+
+    def line(self, data: Any, text: str) -> None:
+        """Print one item of a streamed result, as a line of text or JSON."""
+        plain = self.format in (TABLE, NAME)
+        self.out.write((text if plain else json.dumps(data, ensure_ascii=False)) + "\n")
+        self.out.flush()
+
+    def info(self, text: str) -> None:
+        """Print a message for the user."""
+        if not self.quiet:
+            self.err.write(redact(make_copyable(label_functions(text))) + "\n")
+            self.err.flush()
+
+    def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:
+        """Colour the text if the stream supports colours."""
+        return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.supports_color(stream) else text
+
+    def format_status(self, ok: bool | None) -> str:
+        """Format the result of a check for standard output. None is a note, which is not a failure."""
+        return self.colorize(*_STATUS_LABELS[ok], self.out)
+
+    @property
+    def is_interactive(self) -> bool:
+        """Whether messages go to a terminal that can move its cursor."""
+        return self.err.isatty() and os.environ.get("TERM") != "dumb" and not os.environ.get("CI")
+
+    def supports_color(self, stream: TextIO | None = None) -> bool:
+        """Return whether a stream supports colours."""
+        if self.colour != "auto":
+            return self.colour == "always"
+        plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb" or os.environ.get("CI")
+        return (stream or self.err).isatty() and not plain
+
+    def error(self, error: CommandError, about: str = "") -> None:
+        """Print an error and its remedy, even with --quiet."""
+        stderr = Output(colour=self.colour)
+        stderr.info(
+            f"{stderr.colorize('red', 'error')}: {about and f'{about}: '}{sanitize_lines(error.message)}"
+        )
+        if error.hint:
+            stderr.info(f"  {error.remedy}")
+
+    def warn(self, text: str) -> None:
+        """Print a warning, even with --quiet. It does not change the exit status."""
+        stderr = Output(colour=self.colour, err=self.err)
+        stderr.info(f"{stderr.colorize('yellow', 'warning')}: {sanitize_lines(text)}")
+
+    def format_log_message(self, message: "Message") -> str:
+        """Format a function's log message, followed by its stack trace if it has one."""
+        text = sanitize_lines("\n".join(filter(None, (message.text, message.stack))))
+        level = self.colorize("red" if message.is_error else "dim", message.level)
+        return f"{level}: {text}" if level else text
+
+    def age(self, moment: str | None) -> str:
+        """Format an RFC 3339 timestamp as an age. If output is not a terminal, return it unchanged."""
+        if not moment or not self.out.isatty():
+            return moment or ""
+        from automation.functions import time_texts
+
+        return time_texts.format_age(moment, datetime.now(UTC))
+
+    def format_time(self, moment: str | None) -> str:
+        """Format an RFC 3339 timestamp as a relative time, or as an absolute time outside a terminal."""
+        if not moment or not self.out.isatty():
+            return truncate_to_seconds(moment)
+        from automation.functions import time_texts
+
+        now = datetime.now(UTC)
+        is_future = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
+        return (
+            time_texts.format_future_time(moment, now)
+            if is_future
+            else time_texts.format_past_time(moment, now)
+        )
+
+
+def sanitize(text: object) -> str:
+    """Escape control and bidirectional characters, for display on one line."""
+    return "".join(
+        character.encode("unicode_escape").decode() if _is_control(character) else character
+        for character in str(text)
+    )
+
+
+def sanitize_lines(text: object) -> str:
+    """Escape control and bidirectional characters in each line of a multi-line string."""
+    return "\n".join(map(sanitize, str(text).splitlines()))
+
+
+def _is_control(character: str) -> bool:
+    if character.isprintable() or character == "\t":
+        return False
+    return (
+        unicodedata.category(character) in _CONTROLS or unicodedata.bidirectional(character) in _BIDI_CONTROLS
+    )
+
+
+def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    """Format rows as a table, or return an empty string if there are no rows.
+
+    Empty cells and None become dashes. The last column wraps on a terminal. Lines in files and pipes are not
+    wrapped.
+    """
+    lines = [list(header), *([sanitize("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
+    if not lines[1:]:
+        return ""
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    formatted = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
+    return "\n".join(_wrap_row(line, sum(widths[:-1]) + 2 * (len(widths) - 1)) for line in formatted)
+
+
+def _wrap_row(line: str, margin: int) -> str:
+    """Wrap a row to the terminal's width. Continuation lines are indented by `margin`."""
+    columns = shutil.get_terminal_size().columns
+    if len(line) <= columns or not sys.stdout.isatty():
+        return line
+    import textwrap
+
+    if columns - margin < _MIN_COLUMN_WIDTH:
+        parts = textwrap.wrap(line[margin:], max(columns - 2, _MIN_COLUMN_WIDTH), break_on_hyphens=False)
+        return "\n  ".join([line[:margin].rstrip(), *parts])
+    parts = textwrap.wrap(line[margin:], columns - margin, break_on_hyphens=False)
+    return line[:margin] + ("\n" + " " * margin).join(parts)
+
+
+def format_pairs(values: Mapping[str, object]) -> str:
+    """Format names and values in two columns, omitting empty values and None."""
+    present = {name: value for name, value in values.items() if value not in (None, "")}
+    width = max(map(len, present), default=0)
+    indented = "\n" + " " * (width + 2)
+    return "\n".join(
+        name.ljust(width) + "  " + sanitize_lines(value).replace("\n", indented)
+        for name, value in present.items()
+    )
+
+
+def summarize_names(names: Sequence[str]) -> str:
+    """Join names for one line, truncating a long list."""
+    more = len(names) - _MAX_LISTED_NAMES
+    return ", ".join(names[:_MAX_LISTED_NAMES]) + (f" and {more} more" if more > 0 else "")
+
+
+def truncate_to_seconds(timestamp: str | None) -> str:
+    """Return an RFC 3339 timestamp in UTC without fractional seconds."""
+    return f"{timestamp[:19]}Z" if timestamp else ""

@@ -1,0 +1,1 @@
+"""Formats the control plane's documents for a terminal."""
