@@ -2,6 +2,7 @@
 
 - Changing a function: `events` parses the event, whose JSON schemas are in `schemas`. `updates` processes it,
   `functions` decides, `plans` applies the approval gates, and `function_stacks` applies the objects.
+  `specs` reads function.yaml.
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
 - Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.

@@ -12,6 +12,13 @@ from typing import Any, Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
+from automation.specs.variables import (
+    expand_secrets,
+    find_platform_names,
+    reference_secret,
+    variables_as_list,
+    variables_of,
+)
 from components import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import function_secret_name
@@ -26,13 +33,6 @@ from kn_lambda.project import function_names, git
 from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
 from kn_lambda.project.gitignore import remedy_for_missing
-from kn_lambda.project.spec_variables import (
-    expand_secrets,
-    find_platform_names,
-    reference_secret,
-    variables_as_list,
-    variables_of,
-)
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import Output
 

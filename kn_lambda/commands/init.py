@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Final
 
 from automation.source.handler_files import SCRIPTS
+from automation.specs.manifest import MANIFESTS
+from automation.specs.schema import build_schema
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import function_names
-from kn_lambda.project.function_schema import build_schema
-from kn_lambda.project.function_yaml import MANIFESTS
 from kn_lambda.scaffolding.starters import PROJECT_FILES, create_project
 from kn_lambda.terminal.output import Output
 from service.console.starter_code import FOLDER

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME, secret_command
+from automation.specs.variables import find_platform_names
 from components import stages
 from kn_lambda.api.client import Service, connect_service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret
@@ -23,7 +24,6 @@ from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import folder_of, name_of, require_tenant
 from kn_lambda.project.function_yaml import read_manifest
-from kn_lambda.project.spec_variables import find_platform_names
 from kn_lambda.terminal import prompts, secret_input
 from kn_lambda.terminal.flags import KEY_ONLY_MESSAGE
 from kn_lambda.terminal.output import Output, summarize_names

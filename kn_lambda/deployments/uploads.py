@@ -15,12 +15,12 @@ from automation.api_types.functions import FunctionJson
 from automation.source.manifest_files import InvalidManifest
 from automation.source.monorepos import FOLDER_FILE
 from automation.source.nodejs_project import reject_plaintext_secrets
+from automation.specs.manifest import MANIFESTS
 from components.manifests.function import WEB
 from kn_lambda.api import deployed_code
 from kn_lambda.api.client import RECORD_ONLY, Service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
-from kn_lambda.project.function_yaml import MANIFESTS
 from kn_lambda.project.gitignore import FUNCIGNORE
 from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project.project_files import Contents, collect_contents, pack

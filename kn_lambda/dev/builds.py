@@ -35,6 +35,7 @@ from automation.source.handler_files import SCRIPTS
 from automation.source.legacy_events import reads_envelope
 from automation.source.manifest_files import InvalidManifest
 from automation.source.start_commands import apply_command
+from automation.specs.variables import variables_of
 from components.manifests.function import OWN_SERVER
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
@@ -44,7 +45,6 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.gitignore import MODULES, folders_up_to_root
 from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project.project_files import collect_contents, list_files, read_code, stale_build_warning
-from kn_lambda.project.spec_variables import variables_of
 
 _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
 """Captures the build stage's setup, its last command, and the final stage."""

@@ -16,6 +16,7 @@ from automation.events.function_spec.aliases import to_wire_names
 from automation.events.function_spec.settings import durable_limits, http_settings
 from automation.events.schedules import schedules
 from automation.events.triggers import returned_event_types, subscriptions
+from automation.specs.variables import variables_of
 from components import stages
 from components.manifests.function_connections import FUNCTIONS, FUNCTIONS_URL
 from components.manifests.function_variables import DurableVariables, default_aws_variables
@@ -33,7 +34,6 @@ from kn_lambda.project.durable_functions import is_durable
 from kn_lambda.project.function_checks import find_warnings, validate_locally
 from kn_lambda.project.monorepo_files import find_dependencies
 from kn_lambda.project.project_files import collect_contents, list_files
-from kn_lambda.project.spec_variables import variables_of
 from kn_lambda.terminal.output import Output, sanitize
 
 _DEBUG_TIMEOUT_SECONDS: Final = 86_400

@@ -5,9 +5,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from automation.specs.manifest import MANIFESTS
 from kn_lambda.errors import CommandError
 from kn_lambda.project.function_names import search_subfolders
-from kn_lambda.project.function_yaml import MANIFESTS, list_declared_functions, read_manifest
+from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
 
 if TYPE_CHECKING:
     from automation.source.code import Code

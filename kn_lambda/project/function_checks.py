@@ -6,17 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from automation.specs.manifest import MANIFESTS, Manifest, describe_ignored_keys
+from automation.specs.overrides import apply_override, select_keys
+from automation.specs.variables import choose_secrets, expand_secrets, variables_of
 from components.stages import PRODUCTION
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_yaml import MANIFESTS, Manifest, describe_ignored_keys, load_manifest
-from kn_lambda.project.spec_variables import choose_secrets, expand_secrets, variables_of
-from kn_lambda.project.stage_overrides import (
-    apply_override,
-    find_dropped_secrets,
-    find_unapplied_keys,
-    select_keys,
-    suggest_key,
-)
+from kn_lambda.project.function_yaml import load_manifest
+from kn_lambda.project.stage_overrides import find_dropped_secrets, find_unapplied_keys, suggest_key
 
 _PROBLEM: Final = re.compile(r"\s*(?:spec|layers\.file)\.(?P<field>[^\s:]+): (?P<text>.*)")
 """A problem as the control plane reports it. `layers.file` is its copy of the file's `spec`."""
@@ -122,7 +118,7 @@ def _narrow_field(manifest: Manifest, field: str, text: str) -> str:
 
 
 def _explain(manifest: Manifest, field: str, text: str) -> str:
-    from kn_lambda.project.function_schema import suggest_field
+    from automation.specs.schema import suggest_field
 
     example_of = field
     if text.startswith(_UNKNOWN_FIELD):

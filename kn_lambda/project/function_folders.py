@@ -16,8 +16,8 @@ from automation.source.handler_files import (
 )
 from automation.source.languages import DetectedHandler, UnknownLanguage, detect
 from automation.source.limits import parent_folders
+from automation.specs.manifest import MANIFESTS
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_yaml import MANIFESTS
 
 _MAX_DEPTH: Final = 2
 """Search depth for functions, enough for `services/orders`."""

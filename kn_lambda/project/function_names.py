@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from automation.api_types.common import OwnedJson
+from automation.specs.manifest import MANIFESTS
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_yaml import MANIFESTS, list_declared_functions, read_manifest
+from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
 from kn_lambda.terminal.function_labels import remember_tenant
 
 if TYPE_CHECKING:

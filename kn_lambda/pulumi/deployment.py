@@ -14,6 +14,8 @@ from typing import Any, Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
+from automation.specs.overrides import apply_override
+from automation.specs.variables import expand_secrets
 from engine.provider import Properties
 from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
@@ -36,8 +38,6 @@ from kn_lambda.project import git
 from kn_lambda.project.durable_functions import infer_durable_spec
 from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.project.function_yaml import read_manifest
-from kn_lambda.project.spec_variables import expand_secrets
-from kn_lambda.project.stage_overrides import apply_override
 from kn_lambda.pulumi.connection import Connection
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
 from kn_lambda.terminal.flags import default_flags

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
+from automation.specs.variables import find_variable_problems
 from components.stages import PRODUCTION, STAGE_ALLOWED, is_stage
 from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff
 from engine.values.model import UNKNOWN, Secret, contains_secret, contains_unknown, same, secret, unwrap
-from kn_lambda.project.spec_variables import find_variable_problems
 
 INPUT_TYPES: Final = {"path": str, "env": dict, "spec": dict, "name": str, "tenant": str, "stage": str}
 SOURCE_HASH: Final = "sourceHash"

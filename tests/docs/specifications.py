@@ -2,7 +2,7 @@
 
 from automation.events.model import FunctionDeploy
 from automation.events.parser import parse
-from kn_lambda.project.spec_variables import choose_secrets, expand_secrets
+from automation.specs.variables import choose_secrets, expand_secrets
 
 
 def parse_command(kind, data):

@@ -5,8 +5,8 @@ import yaml
 
 from automation.errors import InvalidEvent
 from automation.events.function_spec.aliases import DOCUMENTED_NAMES, WIRE_NAMES
+from automation.specs.overrides import to_snake_case
 from kn_lambda.project.function_checks import validate_locally
-from kn_lambda.project.stage_overrides import to_snake_case
 from tests.docs.specifications import parse_command
 from tests.kn_lambda.cli_helpers import containing, json_response, write_files
 

@@ -16,8 +16,8 @@ from jsonschema import Draft202012Validator
 
 import kn_lambda
 from automation.source.languages import detect
+from automation.specs.schema import build_schema, format_examples
 from kn_lambda.project.function_checks import validate_locally
-from kn_lambda.project.function_schema import build_schema, format_examples
 from kn_lambda.testing import FakeContext
 from runtimes.python.wrapper.context import Context as RuntimeContext
 from service.console.starter_code import TEMPLATES

@@ -2,9 +2,9 @@
 
 import pytest
 
+from automation.specs.variables import reference_secret, variables_of
 from kn_lambda.errors import Exit
 from kn_lambda.project.function_yaml import read_manifest
-from kn_lambda.project.spec_variables import reference_secret, variables_of
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, raises_command_error, write_files
 

@@ -3,10 +3,10 @@
 import yaml
 from jsonschema import Draft202012Validator
 
+from automation.specs.schema import build_schema
+from automation.specs.variables import variables_of
 from kn_lambda.project.function_checks import find_warnings, validate_locally
-from kn_lambda.project.function_schema import build_schema
 from kn_lambda.project.function_yaml import read_manifest
-from kn_lambda.project.spec_variables import variables_of
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like, containing, raises_command_error, write_files
 from tests.kn_lambda.test_function_checks import reject_like_control_plane

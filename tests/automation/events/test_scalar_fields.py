@@ -11,7 +11,7 @@ from automation.events.function_spec.scalars import SCALAR_FIELDS
 from automation.functions.program import function_args
 from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionId, FunctionState
-from kn_lambda.project.stage_overrides import apply_override
+from automation.specs.overrides import apply_override
 from tests.automation.environments import settings
 from tests.automation.factories import NOW
 from tests.docs.generate.function_yaml import schema_fields

@@ -17,8 +17,8 @@ from automation.events.configuration import SCALARS, Durable
 from automation.events.function_spec.scalars import SCALAR_FIELDS
 from automation.events.job_limits import JobLimits
 from automation.schemas import shared_definitions
+from automation.specs.schema import SECRETS_SCHEMA
 from components.manifests.function import FunctionArgs
-from kn_lambda.project.function_schema import SECRETS_SCHEMA
 
 ROOT: Final = Path(__file__).parents[3]
 PAGE: Path = ROOT / "docs" / "reference" / "function-yaml.md"
