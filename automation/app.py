@@ -308,6 +308,7 @@ class Automation:
             triggers=deps.triggers,
             has_image=deps.images.has_image,
             jobs=deps.builds.job_names,
+            awaited=deps.open_runs.revisions,
         )
 
     @property

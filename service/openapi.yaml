@@ -397,6 +397,7 @@ paths:
         in: query
         description: A tenant with all its stages, or `TENANT..STAGE` for one stage. With `parser_id`, it names exactly one function.
         schema: &tenant_id {type: string, minLength: 1, maxLength: 63, pattern: '^[A-Za-z0-9]([A-Za-z0-9_-]|\.(?!\.))*(?<![._-])(\.\.(?!production$)[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?)?$'}
+      - {name: application, in: query, schema: {type: string, minLength: 1, maxLength: 256, description: The ID of an application.}}
       - {name: phase, in: query, schema: &phase {type: string, enum: [absent, building, ready, updating, failed, deleted]}}
       - &limit {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 30}}
       - {name: continue, in: query, schema: &stack {type: string, minLength: 1, maxLength: 253, pattern: '^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$'}}
@@ -1730,6 +1731,7 @@ components:
             required: [host, waits_for_certificate, message, since, overdue]
           - {type: 'null'}
         outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
+        application: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the application that declares the function.}
         managed_by: {anyOf: [{type: string}, {type: 'null'}], description: 'The tool that declares the function, such as `pulumi`.'}
         events: {type: array, items: {$ref: '#/components/schemas/HandledEvent'}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
@@ -1843,6 +1845,7 @@ components:
                 enum: [pending, failed, cancelled, live, rolled_back, superseded]
                 description: The first three describe a build or a replay test that has not led to a revision.
               revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that the release created.}
+              serving: {type: boolean, description: 'Whether the code of the release has traffic or is about to get it, possibly in a later revision.'}
               previous_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that a rollback of the release returns to.}
               promoted_from: {anyOf: [{type: string}, {type: 'null'}], description: The stage that the image comes from.}
     Rollout:
@@ -2126,6 +2129,7 @@ components:
               deceivable: *deceivable
               secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
               runtime: {type: string, description: 'The runtime of the latest revision, such as `python3.14`. Absent if it is unknown.'}
+              application: {type: string, description: The ID of the application that declares the function. Absent if there is none.}
               last_release: {$ref: '#/components/schemas/Release', description: 'The latest release that changed the function. Its `functions` has only this one. Absent if there is none.'}
               max_instances: {type: integer, minimum: 1, description: The maximum number of replicas. Absent for a deleted function.}
               max_cpu_millicores: {type: integer, minimum: 1, description: The CPU requests of that many replicas.}
@@ -2503,6 +2507,19 @@ components:
         gates: {type: array, items: {type: string}}
         upgrade_only: {type: boolean}
         can_be_tried: {type: boolean}
+        effect:
+          type: string
+          enum: [none, record, function]
+          description: >-
+            What the event changes. `function` means what runs or is pending. `record` means only stored details, such as
+            the function's application. Only an event with the effect `none` can be omitted.
+        quotas:
+          type: object
+          description: The quotas whose usage the event increases, by name.
+          additionalProperties:
+            type: object
+            required: [increase, used, limit]
+            properties: {increase: {type: integer}, used: {type: integer}, limit: {type: integer}}
         widens_access: {anyOf: [{type: string}, {type: 'null'}]}
         expires_at: {type: string, format: date-time, description: Present if the plan is pending approval.}
     Demand:

@@ -145,6 +145,7 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     deceivable: bool
     outdated_wrapper: bool
     managed_by: str | None
+    application: str | None
     events: list[HandledEventJson]
 
 
@@ -201,6 +202,7 @@ class FunctionSummaryJson(FunctionIdJson, QuotaUsageJson, FailureCountsJson, Las
     deployed: LatestDeploymentJson | None
     parked: PendingChangeJson | None
     desired_at: str | None
+    application: NotRequired[str]
     secrets: NotRequired[list[str]]
     runtime: NotRequired[str]
 

@@ -1,10 +1,13 @@
 """Plans, pending approvals, and the replies to events that change a function."""
 
 from collections.abc import Mapping
-from typing import Any, NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
 
 from automation.api_types.common import ConfigurationJson, OwnedJson, PageJson
 from automation.api_types.rollouts import RolloutJson
+
+Effect = Literal["none", "record", "function"]
+"""What an event changes: nothing, only the function's record, or what runs or is pending."""
 
 
 class DifferenceJson(TypedDict):
@@ -76,6 +79,14 @@ class SummaryLineJson(TypedDict):
     attention: bool
 
 
+class QuotaIncreaseJson(TypedDict):
+    """A tenant's usage of a quota after a change that increases it."""
+
+    increase: int
+    used: int
+    limit: int
+
+
 class PlanJson(TypedDict, total=False):
     """The keys of a plan. The dry run of an event that changes no function has only a few of them."""
 
@@ -91,6 +102,8 @@ class PlanJson(TypedDict, total=False):
     demand: DemandChangeJson
     rights_gained: list[str]
     rights_lost: list[str]
+    effect: Effect
+    quotas: dict[str, QuotaIncreaseJson]
     summary: list[SummaryLineJson]
     code: CodeChangeJson | None
     revision_before: int | None

@@ -14,6 +14,7 @@ class ReleaseChangeJson(TypedDict):
     state: ChangeState
     revision: int | None
     previous_revision: int | None
+    serving: bool
     promoted_from: str | None
 
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 from automation.builds.revision_code import RevisionCodeStore
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.functions import revisions
 from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.drift import GONE, DriftedResource, drifted_resources
@@ -73,6 +74,10 @@ class SurvivingResources:
     """The reason why events are not delivered to the function."""
     is_cut_off: bool = False
     """Whether delivery has failed for so long that waiting will not help."""
+    awaited: frozenset[int] = frozenset()
+    """The revisions that have unfinished durable runs."""
+    stranded: tuple[int, ...] = ()
+    """The revisions in use whose image is missing, apart from the newest one."""
 
     @property
     def gone(self) -> tuple[str, ...]:
@@ -142,6 +147,13 @@ def _plan_revision(
         description["rollout"]["waits"] = surviving.seen.message
     status = status_of(description, Observed(undelivered=surviving.undelivered))
     problem = status.first(Reason.REVISION_FAILED, Reason.STARTING) or status.first(Reason.UNDELIVERED)
+    if problem is None and surviving.stranded:
+        why = (
+            f"revision {surviving.stranded[0]} has traffic or unfinished runs, and its image is missing: "
+            f"move its runs with `kn-lambda runs move {state.function}`, or rebuild and serve it with "
+            f"`kn-lambda rollback {state.function} {surviving.stranded[0]}`"
+        )
+        return Restoration(action=Action.IMPOSSIBLE, why=why)
     if problem is None:
         return Restoration(action=Action.NONE)
     is_final = problem.reason is Reason.REVISION_FAILED or (
@@ -199,8 +211,8 @@ def _plan_rebuild(
 def _with_objects(
     restoration: Restoration, state: FunctionState, surviving: SurvivingResources
 ) -> Restoration:
-    configuration = (state.deployment or state).configuration
-    secrets = {(reference.secret, reference.key) for reference in configuration.secrets}
+    specs = [each.spec for each in revisions.list_in_use(state, surviving.awaited)] or [state.spec]
+    secrets = {(each.secret, each.key) for spec in specs for each in spec.configuration.secrets}
     return replace(
         restoration, has_image=surviving.has_image, objects=surviving.gone, secrets=tuple(sorted(secrets))
     )
@@ -229,6 +241,8 @@ class Restorer:
     """Returns whether an image exists, or None if that is unknown."""
     jobs: Callable[[], frozenset[str]]
     """Returns the names of the Jobs of all builds."""
+    awaited: Callable[[FunctionId], frozenset[int]]
+    """Returns the revisions that have unfinished durable runs."""
 
     def plan(self, function: FunctionId) -> Restoration:
         """Plan a function's restoration without changing anything. Raises PlatformError."""
@@ -261,7 +275,15 @@ class Restorer:
         observation = self.look(state.function) if state.rollout else None
         # If a revision is starting without errors, its objects are checked once it is ready.
         is_starting = observation is not None and not observation.message
+        awaited = self.awaited(state.function) if state.may_have_runs else frozenset()
         surviving = SurvivingResources(
+            awaited=awaited,
+            stranded=tuple(
+                earlier.number
+                for earlier in revisions.list_in_use(state, awaited)[:-1]
+                # Without a Knative revision, its runs continue on the one that serves.
+                if earlier.revision and self._check_image(revisions.find_substitute(state, earlier)) is False
+            ),
             drifted=() if is_starting else drifted_resources(self.differences(state.function.stack)),
             has_image=has_image,
             is_foreign=not deployment.image.startswith((f"{repository}:", f"{repository}@")),

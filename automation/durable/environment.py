@@ -17,6 +17,8 @@ class InvocationOutcome(NamedTuple):
     error: Json | None = None
     is_unreached: bool = False
     """Whether the function was not reached, so that none of its code ran."""
+    obstacle: str = ""
+    """Why it was not reached. Empty if it was only busy."""
 
     @classmethod
     def failure(cls, kind: str, message: str) -> Self:
@@ -27,7 +29,8 @@ class InvocationOutcome(NamedTuple):
     def of_response(cls, status: int, body: bytes, *, is_event: bool, durable: bool) -> Self:
         """Convert a function's response. A 404 that is no event means that no revision is ready."""
         if status in _BUSY_STATUSES or (status == 404 and not is_event):
-            return cls(is_unreached=True)
+            is_busy = is_event or status == 429
+            return cls(is_unreached=True, obstacle="" if is_busy else f"the gateway returned {status}")
         try:
             response = json.loads(body)
         except (ValueError, RecursionError):

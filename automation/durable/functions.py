@@ -30,6 +30,7 @@ from automation.events.json_text import JsonText, encode
 from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent, Sender
 from automation.events.outbox_events import derive_event_id
 from automation.events.types import TYPE_PREFIX
+from automation.functions import revisions
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
 from automation.invocations import messages, responses
@@ -219,6 +220,8 @@ class DurableFunctions:
         deployment = state.find_deployment(execution.revisions[-1]) or state.deployment
         if state.deployment is None or deployment is None:
             return InvocationOutcome.failure("ResourceNotFoundException", f"{function} was deleted")
+        if execution.last_obstacle or execution.failures:  # Its image may have been lost and rebuilt.
+            deployment = revisions.find_substitute(state, deployment)
         call = self._invocation(execution, JsonText(payload.encode(errors="backslashreplace")), invocation)
         return self.invoke_revision(deployment, call, durable=execution.is_durable)
 
@@ -233,8 +236,9 @@ class DurableFunctions:
         message = messages.start_event(call, subject=call.meta.subject)
         try:
             response = self._functions.call(name, message, seconds + MARGIN_SECONDS, MAX_RESPONSE_BYTES)
-        except DependencyUnavailable:
-            return InvocationOutcome(is_unreached=True)
+        except DependencyUnavailable as error:
+            obstacle = error.message.removeprefix(f"{name} could not be reached: ")
+            return InvocationOutcome(is_unreached=True, obstacle=obstacle)
         except (ResponseWithheld, InvocationInterrupted) as error:
             return InvocationOutcome.failure("Runtime.ExitError", str(error))
         if response is None:
@@ -261,11 +265,11 @@ class DurableFunctions:
         self.outcomes[OUTCOMES[0]] += 1
 
     def on_suspended(self, execution: Execution) -> None:
-        """Record whether a run waits for a callback. A run without callbacks costs no request."""
-        if callbacks := [
-            operation for operation in execution.operations.values() if operation.type == CALLBACK
-        ]:
-            is_awaiting = execution.is_running and any(operation.is_open for operation in callbacks)
+        """Record whether a run needs a user. A run without callbacks and obstacles costs no request."""
+        callbacks = [operation for operation in execution.operations.values() if operation.type == CALLBACK]
+        if callbacks or execution.last_obstacle:
+            has_open_callback = any(operation.is_open for operation in callbacks)
+            is_awaiting = execution.is_running and (has_open_callback or execution.is_blocked)
             self.open_runs.set_awaiting_callback(
                 FunctionId(*execution.origin["function"]), execution.id, asks=is_awaiting
             )

@@ -1,7 +1,7 @@
 """Index of the durable runs that have not ended, for limits, plans and deletions.
 
 durable/open/{tenant}/{function}/{revision}/{run}   empty
-durable/asking/{tenant}/{function}/{run}            empty: it is suspended and waits for a callback
+durable/asking/{tenant}/{function}/{run}            empty: it waits for a callback or an unreachable revision
 """
 
 from collections import Counter
@@ -89,6 +89,14 @@ class OpenRuns:
             numbers.add(int(number))
             after = f"{folder}{number}/~"  # sorts after all of its run IDs
         return frozenset(numbers)
+
+    def list_functions(self, tenant: str) -> set[FunctionId]:
+        """Return the functions that have open runs, in all stages of a tenant."""
+        return {
+            FunctionId(*key.removeprefix(OPEN).split("/")[:2])
+            for prefix in tenant_prefixes(OPEN, tenant)
+            for key in first_keys_per_folder(self._objects, prefix, 1)
+        }
 
     def require_capacity(self, function: FunctionId) -> None:
         """Raise Saturated if a function has reached its limit of open runs."""

@@ -110,6 +110,8 @@ class Execution:
         """When the handler may be invoked again, or when a detached invocation counts as lost."""
         self._unreached = 0
         """Consecutive invocations that did not reach the function."""
+        self.last_obstacle = ""
+        """Why an invocation last failed to reach the function, unless that was only busy."""
         self._bytes = byte_size(data["input"])
         self._last_request: Sequence[Any] = _NO_REQUEST
         """The last checkpoint's digest and preceding change number, in case its response was lost."""
@@ -128,6 +130,7 @@ class Execution:
             "has_news": self._has_external_change,
             "renewed_at": self.renewed_at,
             "answered_by": self.answered_by,
+            "last_obstacle": self.last_obstacle,
             "call": vars(self.call) if self.call else None,
             "operations": [operation.as_json() for operation in self.operations.values()],
         }
@@ -141,6 +144,7 @@ class Execution:
         execution.is_reported = data["is_told"]
         execution._has_external_change = data.get("has_news", False)
         execution.answered_by = dict(data.get("answered_by", {}))
+        execution.last_obstacle = data.get("last_obstacle", "")
         execution.call = CurrentInvocation(**data["call"]) if data["call"] else None
         execution.renewed_at = data.get("renewed_at", execution.now)
         execution.operations = {stored["id"]: Operation(**stored) for stored in data["operations"]}
@@ -169,6 +173,11 @@ class Execution:
     def is_throttled(self) -> bool:
         """Whether its last invocation did not reach the function and will be retried."""
         return self.call is None and self._unreached > 0 and self.failures == 0
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether its revision has repeatedly been unreachable, and has not sent a checkpoint since."""
+        return bool(self.last_obstacle) and self._unreached > 1 and not self._last_request[0]
 
     @property
     def is_durable(self) -> bool:
@@ -316,6 +325,7 @@ class Execution:
                     self._end_invocation(data.get("output"), data.get("error"))
             case "unreached":
                 if self.call and self.call.id == data["call"]:
+                    self.last_obstacle = data.get("obstacle", self.last_obstacle)
                     self._retry_later()
             case "detached":
                 if self.call and self.call.id == data["call"]:

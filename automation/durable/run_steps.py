@@ -39,7 +39,7 @@ RUNNING: Final = "running"
 WAITING: Final = "waiting"
 CANCELLED: Final = "cancelled"
 HANDLER: Final = "handler"
-"""Type of the pseudo-step that a run waits for while its failed handler is retried."""
+"""Type of the pseudo-step that a run waits for while its handler fails or cannot be reached."""
 _STEP_TYPES: Final = {
     WAIT_FOR_CALLBACK: "callback",
     "WaitForCondition": "condition",
@@ -160,7 +160,14 @@ def waits_of(run: Execution) -> list[Step]:
     if run.is_running and run.call is None and run.failures:
         started_at, until = _format_time(run.now), _format_time(run.next_at)
         return [Step(type=HANDLER, state=WAITING, began_at=started_at, until=until, attempts=run.failures)]
-    return [step for step in _steps(run) if step.state == WAITING][:MAX_WAITS]
+    waits = [step for step in _steps(run) if step.state == WAITING]
+    if run.is_running and run.is_blocked:
+        error: ErrorJson = {"code": "RevisionUnreachable", "message": run.last_obstacle}
+        name = f"revision {run.revisions[-1]}"
+        waits.insert(
+            0, Step(type=HANDLER, state=WAITING, began_at=_format_time(run.now), name=name, error=error)
+        )
+    return waits[:MAX_WAITS]
 
 
 def find_step_id(run: Execution, step: str) -> str:

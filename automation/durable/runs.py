@@ -18,6 +18,7 @@ from automation.durable.run_state import Execution
 from automation.durable.run_steps import awaited_callback, describe_steps, progress_of
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
+from automation.functions.texts import is_blocked
 from kn_common.system import REAL, System
 
 _T = TypeVar("_T")
@@ -206,14 +207,15 @@ class DurableRuns:
     async def pending_callbacks(
         self, function: FunctionId, runs: Sequence[str]
     ) -> list[tuple[str, StepJson]]:
-        """Return some of these runs with the callback step that each waits for, oldest first."""
+        """Return some of these runs with the callback or the revision that each waits for, oldest first."""
         unread, results = iter(runs), []
 
         def read_next_open_run() -> None:
             for run in unread:
                 with contextlib.suppress(RequestRejected):  # its journal has expired
                     if progress := self._orchestrator.read(run, progress_of):
-                        results.append((run, awaited_callback(progress["waits_for"])))
+                        waits = progress["waits_for"]
+                        results.append((run, next(filter(is_blocked, waits), awaited_callback(waits))))
                         return
                 # A 0.1.0 replica ends runs without removing these markers.
                 self._starter.open_runs.set_awaiting_callback(function, run, asks=False)

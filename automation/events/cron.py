@@ -116,6 +116,23 @@ def parse(text: str, zone: str = "") -> Cron:
     )
 
 
+def translate_from_aws(text: str) -> str:
+    """Return the five fields for an expression in the format of AWS EventBridge, or else an empty string.
+
+    AWS has the year as a sixth field, requires `?` as the day or the weekday, and counts Sunday as 1.
+    """
+    fields = text.strip().removeprefix("cron(").removesuffix(")").split()
+    if len(fields) != 6 or "?" not in (fields[2], fields[4]):
+        return ""
+    fields[4] = re.sub(r"(?<![/\d])[1-7](?!\d)", lambda day: _WEEKDAYS[int(day[0]) - 1], fields[4])
+    translated = " ".join(fields[:5]).replace("?", "*")
+    try:
+        parse(normalize(translated))
+    except CronError:
+        return ""
+    return translated
+
+
 def seconds_of(text: str) -> tuple[int, ...]:
     """Return the seconds of a minute at which a valid schedule is due, in order."""
     fields = text.split()

@@ -19,6 +19,7 @@ from automation.events.function_spec.scalars import list_names
 from automation.events.function_spec.settings import parse_configuration
 from automation.events.function_spec.source import SOURCE_TYPES, parse_handler, parse_runtime, parse_source
 from automation.events.model import (
+    Application,
     Commit,
     EventMeta,
     FunctionDeploy,
@@ -156,6 +157,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
         release=_parse_release(section(fields, "release")) if fields.has("release") else None,
+        application=_parse_application(section(fields, "application")) if fields.has("application") else None,
         managed_by=fields.text("managed_by", syntax=function_ids.NAME) or "",
         ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
     )
@@ -174,7 +176,7 @@ def _reject_settings_of_upgrade(fields: Fields, spec: Fields, runtime: Fields) -
     """Reject any change but that of the runtime, because the next change may discard an upgrade."""
     sections = (name for name in _SECTIONS if name not in ("source", "runtime", "build", "try"))
     paths = (
-        *filter(fields.has, ("layers", "commit", "release", "managed_by")),
+        *filter(fields.has, ("layers", "commit", "release", "application", "managed_by")),
         *(f"spec.{name}" for name in filter(spec.has, sections)),
         *(f"spec.runtime.{name}" for name in filter(runtime.has, ("handler", "command", "protocol"))),
     )
@@ -188,6 +190,13 @@ def _parse_release(fields: Fields) -> Release:
     return Release(
         id=fields.required("id", syntax=function_ids.NAME),
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
+    )
+
+
+def _parse_application(fields: Fields) -> Application:
+    return Application(
+        id=fields.required("id", syntax=string_formats.PRINTABLE),
+        replaces=fields.text("replaces", syntax=string_formats.PRINTABLE) or "",
     )
 
 

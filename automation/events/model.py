@@ -216,6 +216,15 @@ class Release:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Application:
+    """The group of functions that a deployment's function belongs to. The sender chooses the ID."""
+
+    id: str
+    replaces: str = ""
+    """The application that the sender knowingly takes the function from."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class StageRevision:
     """A revision of the same function in another stage of its tenant."""
 
@@ -454,6 +463,7 @@ class FunctionDeploy:
     commit: Commit | None = None
     """Git commit of the code, or None if not provided."""
     release: Release | None = None
+    application: Application | None = None
     managed_by: str = ""
     """The tool that declares the function, such as `pulumi`. Empty if there is none."""
     ttl_seconds: int | None = None

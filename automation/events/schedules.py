@@ -67,9 +67,12 @@ def schedules(spec: Fields) -> tuple[Schedule, ...]:
 
 def _parse_schedule(fields: Fields) -> Schedule:
     reject_unknown_fields(fields, "spec.schedules", "name", "schedule", "time_zone", "payload")
+    syntax = SCHEDULE
+    if translated := cron.translate_from_aws(str(fields.value("schedule"))):
+        syntax = Syntax(f"a cron schedule; for this expression of AWS, write `{translated}`", is_schedule)
     return Schedule(
         name=fields.required("name", syntax=_NAME),
-        cron=cron.normalize(fields.required("schedule", syntax=SCHEDULE)),
+        cron=cron.normalize(fields.required("schedule", syntax=syntax)),
         time_zone=fields.text("time_zone", syntax=_TIME_ZONE) or "",
         payload=json.dumps(fields.value("payload"), separators=(",", ":")),
     )

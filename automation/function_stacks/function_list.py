@@ -15,7 +15,7 @@ from typing import Final
 
 from automation.api_types.functions import FailureCountsJson, FunctionSummaryJson, LastReleaseJson
 from automation.events.model import FunctionId
-from automation.functions import approval_policy, quota_usage, releases, serialization, texts
+from automation.functions import approval_policy, quota_usage, releases, revisions, serialization
 from automation.functions.description import describe, describe_latest_deployment
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
@@ -52,6 +52,7 @@ class Query:
     """A case-insensitive substring of `tenant/function`."""
     phase: str = ""
     """One of `automation.functions.state.Phase`."""
+    application: str = ""
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """The `Page.after` of the previous page. Empty for the first page."""
@@ -186,13 +187,15 @@ def summary(state: FunctionState) -> FunctionSummaryJson:
         **quota_usage.to_list_fields(state),
         **FailureCountsJson(),  # `LiveStatus` adds these keys.
         **LastReleaseJson(),
-        "secrets": texts.secret_references(description),
+        "secrets": sorted(revisions.list_secrets(revisions.list_in_use(state))),
         "runtime": (description["revisions"][0]["runtime"] or "") if deployment else "",
     }
     if not entry["secrets"]:
         del entry["secrets"]
     if not entry["runtime"]:
         del entry["runtime"]
+    if state.application:
+        entry["application"] = state.application
     if known_releases := releases.list_releases([state]):
         entry["last_release"] = known_releases[0]
     return entry
@@ -224,4 +227,5 @@ def _matches(entry: FunctionSummaryJson, query: Query) -> bool:
     function = FunctionId(entry["third_party_id"], entry["parser_id"])
     matches_tenant = function.matches(query.third_party_id)
     matches_text = query.text.casefold() in str(function).casefold()
-    return matches_text and matches_tenant and query.phase in ("", entry["phase"])
+    matches_application = query.application in ("", entry.get("application"))
+    return matches_text and matches_tenant and matches_application and query.phase in ("", entry["phase"])

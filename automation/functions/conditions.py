@@ -31,6 +31,7 @@ class Reason(enum.StrEnum):
     ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"
     LOOP_STOPPED = "LoopStopped"
+    RUN_BLOCKED = "RunBlocked"
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
     APPROVAL = "ApprovalNeeded"

@@ -166,7 +166,7 @@ def rollback(transition: Transition) -> Decision:
         reply = replies.already_deployed(state, original)
         return transition.commit(next_state, _with_access_warning(reply, state, next_state))
     restored = replace(target, restored=original, reason=transition.reason)
-    state = rollouts.start_rollout(transition, next_state, restored, at_once=True)
+    state = rollouts.start_rollout(transition, next_state, restored)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
 

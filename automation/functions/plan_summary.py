@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from automation.api_types.plans import SummaryLineJson
-from automation.events import configuration_diff
+from automation.events import configuration_diff, cron
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, SCALARS, Configuration
 from automation.events.configuration_summary import describe_secret
 from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
@@ -21,7 +21,6 @@ from components.manifests.function import FunctionArgs, read_keep_warm_seconds
 from components.manifests.public_address import ANONYMOUS_ACCESS
 
 _MINUS: Final = "\N{MINUS SIGN}"
-"""Maximum number of files, values or objects that one line names."""
 
 _CHANGE_DESCRIBERS: Final = {
     "schedules": configuration_diff.changed_schedules,
@@ -109,6 +108,22 @@ def summarize_plan(
         objects = [f"{step.kind} {step.id or step.name}" for step in plan.steps]
         lines = [SummaryLine(about="objects", text=f"{abbreviate(objects)}: reapplied by the platform")]
     return tuple(lines)
+
+
+def list_next_times(
+    before: FunctionState, after: FunctionState, now: datetime.datetime
+) -> Iterator[SummaryLine]:
+    """Yield the next two times of each new or changed schedule, which expose a misread expression."""
+    known = {(each.name, each.cron, each.time_zone) for each in before.configuration.schedules}
+    for schedule in after.configuration.schedules:
+        if (schedule.name, schedule.cron, schedule.time_zone) not in known:
+            parsed = cron.parse(schedule.cron, schedule.time_zone)
+            first = parsed.next_after(now)
+            times = filter(None, (first, first and parsed.next_after(first)))
+            text = ", then ".join(f"{time.astimezone(parsed.zone):%a %Y-%m-%d %H:%M:%S %Z}" for time in times)
+            yield SummaryLine(
+                about="next runs", text=f"{schedule.name}: {text or 'never'}", attention=not text
+            )
 
 
 def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: CodeChange | None) -> bool:
@@ -274,7 +289,6 @@ def _runtime_lines(old: Deployment | None, new: Deployment) -> Iterator[SummaryL
     if before and after and before != after:
         yield SummaryLine(about="runtime", text=f"changes from {before} to {after}", attention=True)
     elif old and old.spec.runtime_pinned_by is not None and old.image == new.image:
-        # `deploy` skips a function whose plan is empty, and an upgrade must know about the pin.
         was_pinned, pinned_by = bool(old.spec.runtime_pinned_by), new.spec.runtime_pinned_by
         if was_pinned != bool(pinned_by):
             text = f"{after} is pinned by {pinned_by}" if pinned_by else f"{after} is no longer pinned"

@@ -5,6 +5,7 @@ caused, so it cannot disagree with them, and it is forgotten with its last revis
 """
 
 import datetime
+import itertools
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
@@ -13,7 +14,7 @@ from automation.errors import InvalidEvent
 from automation.events.model import FunctionId, FunctionRollback, Release
 from automation.functions import revisions
 from automation.functions.description import describe_commit
-from automation.functions.state import BuildStatus, Deployment, FunctionState
+from automation.functions.state import Author, BuildStatus, Deployment, FunctionState
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,6 +30,8 @@ class _Change:
     """The revision that the release has created, if any."""
     previous: Deployment | None = None
     """The revision that a rollback of the release returns to. None if no earlier one has worked."""
+    is_serving: bool = False
+    """Whether the release's code has traffic or is about to get it, possibly in a later revision."""
 
 
 def list_releases(states: Iterable[FunctionState]) -> list[ReleaseJson]:
@@ -90,30 +93,52 @@ def _find_changes(state: FunctionState) -> dict[str, _Change]:
 
 
 def _find_attempts(state: FunctionState) -> Iterator[_Change]:
-    """Yield the changes that have not led to a revision: the latest build, and the latest replay test."""
+    """Yield the changes that have not led to a revision: the latest build, replay test and gated change."""
     build, test = state.build, state.replay_test
     attempts = []
     outcome: ChangeState
     if build:
         outcome = "failed" if build.status is BuildStatus.FAILED else "cancelled"
         attempts += [
-            (author, build.requested_at, "pending" if build.is_live else outcome)
+            (author, build.content_hash, build.requested_at, "pending" if build.is_live else outcome)
             for author in state.authors
             if author.build_id == build.build_id and not author.revision
         ]
     if test and test.author and not test.revision:
-        attempts.append((test.author, test.began_at, "pending" if test.is_open else "cancelled"))
-    for author, at, outcome in attempts:
+        attempts.append(
+            (
+                test.author,
+                test.candidate.content_hash,
+                test.began_at,
+                "pending" if test.is_open else "cancelled",
+            )
+        )
+    if gated := state.gated_release:
+        is_pending = state.pending_approval and state.pending_approval.id == gated.event_id
+        author = Author(name=gated.by, release=gated.release)
+        attempts.append((author, gated.content_hash, gated.at, "pending" if is_pending else "cancelled"))
+    for author, code, at, outcome in attempts:
         if author.release:
-            # A rollback to the running revision cancels a build, and discards a replay test.
+            # A rollback to the running revision cancels a build, and discards a replay test or an approval.
             previous = state.deployment if outcome == "pending" else None
+            earlier = tuple(each for each in state.deployments if each.deployed_at <= at)
+            stable = _last_stable(replace(state, previous=earlier, deployment=None))
+            # The change that has replaced it may have had the same code.
+            is_serving = bool(
+                code
+                and stable
+                and not previous
+                and stable.content_hash != code
+                and _is_serving(code, stable, state)
+            )
             yield _Change(
                 function=state.function,
                 release=author.release,
                 by=author.name,
                 at=at,
-                state=outcome,
-                previous=previous,
+                state="superseded" if is_serving else outcome,
+                previous=stable if is_serving else previous,
+                is_serving=is_serving,
             )
 
 
@@ -121,6 +146,7 @@ def _find_revisions(state: FunctionState) -> Iterator[_Change]:
     for index, deployment in enumerate(state.deployments):
         author = state.author_of(deployment.number)
         if author.release:
+            previous = _last_stable(replace(state, previous=state.deployments[:index], deployment=None))
             yield _Change(
                 function=state.function,
                 release=author.release,
@@ -128,8 +154,27 @@ def _find_revisions(state: FunctionState) -> Iterator[_Change]:
                 at=deployment.deployed_at,
                 state=_state_of(deployment, state),
                 deployment=deployment,
-                previous=_last_stable(replace(state, previous=state.deployments[:index], deployment=None)),
+                previous=previous,
+                is_serving=_is_serving(deployment.content_hash or deployment.image, previous, state),
             )
+
+
+def _is_serving(content_hash: str, previous: Deployment | None, state: FunctionState) -> bool:
+    """Return whether a release's code is in use or pending, unless it ran like that before the release."""
+    code = {content_hash}
+    for earlier, later in itertools.pairwise(state.deployments):
+        # An upgrade may change the hash, which covers the runtime.
+        if state.author_of(later.number).upgrade and earlier.content_hash in code:
+            code.add(later.content_hash)
+    is_new_code = previous is None or previous.content_hash not in code
+    if is_new_code and any(each.content_hash in code for each in revisions.list_pending(state)):
+        return True
+    return any(
+        (each.content_hash or each.image) in code
+        and _number_before_upgrades(state, each) > (previous.number if previous else 0)
+        and not (previous and each.runs_as(previous) and each.spec == previous.spec)
+        for each in revisions.list_in_use(state)
+    )
 
 
 def _state_of(deployment: Deployment, state: FunctionState) -> ChangeState:
@@ -172,5 +217,6 @@ def _describe_change(change: _Change) -> ReleaseChangeJson:
         "state": change.state,
         "revision": deployment.number if deployment else None,
         "previous_revision": change.previous.number if change.previous else None,
+        "serving": change.is_serving,
         "promoted_from": deployment.promoted_from.stage if deployment and deployment.promoted_from else None,
     }

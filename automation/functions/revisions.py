@@ -1,5 +1,6 @@
 """The earlier revisions that a function retains, and how a rollback selects one."""
 
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -8,6 +9,7 @@ from automation.events.model import (
     FunctionRollback,
 )
 from automation.functions.state import (
+    Build,
     Deployment,
     FunctionState,
 )
@@ -19,19 +21,56 @@ MAX_PINNED_BY_RUNS: Final = 40
 """Maximum number of older deployments retained for durable runs. Each adds 1 KB to the record."""
 
 
-def prune_history(state: FunctionState, awaited: frozenset[int]) -> tuple[Deployment, ...]:
-    """Return the revisions to retain.
+def list_in_use(state: FunctionState, awaited: Collection[int] = ()) -> list[Deployment]:
+    """Return the revisions that must be able to start, oldest first. Their secrets and images are needed.
 
-    Those are the last 10, and those that the rollout or durable runs need. Restarts do not displace any of
-    the last 10 deployments.
+    Those are the newest one, the one that serves until it has taken over, and those in `awaited`, on which
+    durable runs have yet to finish.
+    """
+    numbers = {*awaited, *(each.number for each in (state.deployment, state.serving) if each)}
+    return [deployment for deployment in state.deployments if deployment.number in numbers]
+
+
+def list_pending(state: FunctionState) -> list[Build | Deployment]:
+    """Return the changes that may still become revisions: a build, and a replay test's candidate."""
+    build, test = state.build, state.replay_test
+    return [
+        *([build] if build and build.is_live else []),
+        *([test.candidate] if test and test.is_open else []),
+    ]
+
+
+def list_secrets(users: Iterable[Build | Deployment]) -> set[str]:
+    """Return `SECRET/KEY` for each secret that these revisions or changes read."""
+    return {f"{each.secret}/{each.key}" for user in users for each in user.spec.configuration.secrets}
+
+
+def find_substitute(state: FunctionState, deployment: Deployment) -> Deployment:
+    """Return the newest revision that can continue a revision's durable runs: a rebuild of it, or itself."""
+    rebuilds = (
+        later
+        for later in reversed(state.deployments)
+        if later.is_tagged and later.content_hash and later.content_hash == deployment.content_hash
+    )
+    return next(
+        (each for each in rebuilds if deployment.runs_as(replace(each, image=deployment.image))), deployment
+    )
+
+
+def prune_history(state: FunctionState, awaited: frozenset[int]) -> tuple[Deployment, ...]:
+    """Return the revisions to retain. The image cleanup keeps their images.
+
+    Those are the last 10, those in use, and the target of an automatic rollback. Restarts do not displace any
+    of the last 10 deployments.
     """
     deployments, rollout = state.deployments, state.rollout
     assert rollout is not None
     needed = {rollout.stable, rollout.watch.stable if rollout.watch else rollout.stable}
     originals = [deployment for deployment in deployments if not deployment.restarts]
     needed |= {recent.number for recent in (*deployments[-HISTORY_LIMIT:], *originals[-HISTORY_LIMIT:])}
-    pinned = sorted((awaited - needed) & {deployment.number for deployment in deployments})
-    needed.update(pinned[-MAX_PINNED_BY_RUNS:])
+    pinned = [each for each in list_in_use(state, awaited) if each.number not in needed]
+    for each in pinned[-MAX_PINNED_BY_RUNS:]:
+        needed |= {each.number, find_substitute(state, each).number}
     return tuple(deployment for deployment in deployments if deployment.number in needed)
 
 

@@ -58,9 +58,9 @@ def start_rollout(
 ) -> FunctionState:
     """Return the state with a new deployment, and the current one moved to the history.
 
-    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, if it
-    replaces a rollout with a copy of the stable revision, or if the stable revision admits callers that the
-    new one rejects or has no instances that work.
+    `steps` are its traffic steps if they differ from the policy's. There are none with `at_once`, in a
+    rollback, if it replaces a rollout with a copy of the stable revision, or if the stable revision admits
+    callers that the new one rejects or has no instances that work.
     """
     policy, unfinished = _policy_of(deployment, transition.policy), _unfinished_rollout(state)
     if _is_untested_upgrade(state, deployment):
@@ -71,7 +71,7 @@ def start_rollout(
     # The same tag may name another image by now.
     is_like_stable = bool(unfinished and stable and "@" in deployment.image and deployment.runs_as(stable))
     at_once = at_once or is_stable_down or is_like_stable or not rollout.stable
-    at_once = at_once or access.restricts_access(deployment, stable)
+    at_once = at_once or bool(deployment.restored) or access.restricts_access(deployment, stable)
     if unfinished and stable:
         state = revisions.abandon_for(state, stable)
     if deployment.restored:
@@ -106,8 +106,9 @@ def append(transition: Transition, state: FunctionState, deployment: Deployment)
 
 
 def _policy_of(deployment: Deployment, environment: RolloutPolicy) -> RolloutPolicy:
+    """A rollback has no failure limit, because people roll back while errors are high for other reasons."""
     policy = deployment.configuration.rollout or environment
-    return replace(policy, failures=limit_of(deployment, environment))
+    return replace(policy, failures=None if deployment.restored else limit_of(deployment, environment))
 
 
 def _is_untested_upgrade(state: FunctionState, deployment: Deployment) -> bool:
@@ -435,16 +436,23 @@ def promote(transition: Transition) -> Decision:
 def start_failure(state: FunctionState, number: int) -> str | None:
     """Return why a function does not start since a restart, an empty string if it does, or None if unknown.
 
-    A later revision proves as much as the restart's own, because it has new instances too.
+    A later revision proves as much as the restart's own, because it has new instances too. If the restarted
+    revision was still starting, its failure proves nothing, and the rollback from it decides.
     """
     restart, rollout = state.find_deployment(number), state.rollout
-    if restart and restart.failure and not restart.ready_at:
+    if restart and restart.failure and not restart.ready_at and _was_running(state, restart):
         return restart.failure
     if rollout is None or rollout.failure:
         return rollout.failure if rollout else ""
     if rollout.canary_steps and rollout.is_stable_outdated and rollout.stable_revision:
         return f"revision {rollout.stable}, which shares the traffic with the canary, did not start again"
     return "" if rollout.step_at else None
+
+
+def _was_running(state: FunctionState, deployment: Deployment) -> bool:
+    """Return whether a revision was ready, or restarts one that was."""
+    restarted = state.find_deployment(deployment.number - 1) if deployment.restarts else None
+    return bool(deployment.ready_at or (restarted and _was_running(state, restarted)))
 
 
 def needs_observation(state: FunctionState) -> bool:
@@ -458,8 +466,7 @@ def _observe_stable_restart(
     """Return the state after an observation of the stable revision, which must start first."""
     if not observation.ready:
         failure, stable = rollback_reason(rollout, observation, now), state.applied
-        has_run = any(earlier.ready_at and state.is_newest(earlier) for earlier in state.deployments)
-        if failure and stable and stable.revision and not has_run:
+        if failure and stable and stable.revision and not state.has_run(state.deployment):
             # A new canary may be the fix, so it shares the traffic with the instances that still serve.
             waiting = replace(rollout, percent=0, steps=rollout.canary_steps, began_at=now, failure="")
             return replace(state, rollout=replace(waiting, stable_revision=stable.revision))
@@ -567,10 +574,10 @@ def _roll_back(
         is_stable_usable = is_stable_usable and not policy.public
     failed = replace(
         state,
-        deployment=replace(deployment, failure=reason, is_abandoned=True),
+        deployment=replace(deployment, failure=reason),
         rollout=replace(rollout, step_at=None) if is_stable_usable else None,
     )
-    return start_rollout(transition, failed, restored, at_once=True)
+    return start_rollout(transition, failed, restored)
 
 
 def _progress_message(before: FunctionState, after: FunctionState) -> str:

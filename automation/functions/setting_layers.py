@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, INPUT_FORMATS, SCALARS, Layers
-from automation.events.field_readers import spellings
-from automation.events.model import FunctionDeploy
+from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, INPUT_FORMATS, Layers
+from automation.events.function_spec.layers import SETTING_PATHS
+from automation.events.model import FunctionDeploy, FunctionId
 from automation.functions.spec import Spec
 from automation.source import protocols
 from components.manifests.function import COMMAND_PREFIX
@@ -24,17 +24,6 @@ JOBS: Final = "jobs"
 RUNTIME: Final = "runtime"
 _NEVER_REMOVED: Final = frozenset(ENV_PREFIX + name for name in INPUT_FORMATS)
 """These settings are never removed, because the function's code relies on them."""
-_PATHS: Final[Mapping[str, str]] = {
-    **{name: field.path for name, field in SCALARS.items()},
-    "cpu_request": "resources.requests.cpu",
-    "memory_request": "resources.requests.memory",
-    "cpu_limit": "resources.limits.cpu",
-    "memory_limit": "resources.limits.memory",
-    "failures": "rollout.failures",
-    "public": "http.public",
-    HANDLER: "runtime.handler",
-    RUNTIME: "runtime.version",
-}
 _FLAGS: Final[Mapping[str, str]] = {
     "min_scale": "--min auto",
     "max_scale": "--max auto",
@@ -65,7 +54,7 @@ def apply_settings(before: Spec, event: FunctionDeploy) -> AppliedSettings:
     if event.layers is None:
         configuration = before.configuration.with_fields_from(event.configuration, event.specified_fields)
         return AppliedSettings(replace(spec, configuration=configuration), runtime=event.runtime)
-    applied = _apply_layers(before, spec, event.layers)
+    applied = _apply_layers(before, spec, event.layers, event.function)
     if HANDLER in applied.gone and event.handler is None:
         applied = replace(applied, spec=replace(applied.spec, handler=""))
     if JOBS in applied.gone and event.keeps_jobs:
@@ -81,12 +70,12 @@ def _apply_runtime(applied: AppliedSettings, event: FunctionDeploy, layers: Laye
     applied = replace(applied, spec=replace(applied.spec, is_runtime_from_flag=is_set or is_kept))
     is_same_language = current.startswith(event.language or "")
     if is_kept and not is_set and is_same_language and event.runtime not in (None, current):
-        note = _override_note(RUNTIME, applied.spec)
+        note = _override_note(RUNTIME, applied.spec, event.function)
         return replace(applied, runtime=current, notes=(*applied.notes, note))
     return replace(applied, runtime=event.runtime, gone=applied.gone | (layers.unset & {RUNTIME}))
 
 
-def _apply_layers(before: Spec, spec: Spec, layers: Layers) -> AppliedSettings:
+def _apply_layers(before: Spec, spec: Spec, layers: Layers, function: FunctionId) -> AppliedSettings:
     """Apply function.yaml and flags. `spec` already has the event's handler and Job limits."""
     current, flags = _setting_names(before), layers.by_flags
     owned = frozenset(before.from_file) & current
@@ -117,7 +106,7 @@ def _apply_layers(before: Spec, spec: Spec, layers: Layers) -> AppliedSettings:
             f"{_path(name, before)} is removed because it is no longer in {FILE}"
             for name in sorted(removed - layers.unset)
         ),
-        *(_override_note(name, before) for name in sorted(overridden)),
+        *(_override_note(name, before, function) for name in sorted(overridden)),
         *(
             f"{_path(name, before)} is set but is not in {FILE}: the next deployment will remove it unless "
             "the file or a flag sets it"
@@ -151,10 +140,13 @@ def _path(name: str, spec: Spec) -> str:
         return "runtime.command"
     if name == HANDLER and protocols.parse_setting(spec.handler or "")[0]:
         return "runtime.protocol"
-    return name if name.startswith(ENV_PREFIX) else _PATHS.get(name) or spellings(name)[-1]
+    return name if name.startswith(ENV_PREFIX) else SETTING_PATHS[name]
 
 
-def _override_note(name: str, spec: Spec) -> str:
-    flag = f"--unset {name.removeprefix(ENV_PREFIX)}" if name.startswith(ENV_PREFIX) else _FLAGS.get(name)
-    remedy = f"; use {flag} to apply the value in the file" if flag else ""
-    return f"{_path(name, spec)} was set outside {FILE} and overrides the value in the file{remedy}"
+def _override_note(name: str, spec: Spec, function: FunctionId) -> str:
+    path = _path(name, spec)
+    key = name.removeprefix(ENV_PREFIX) if name.startswith(ENV_PREFIX) else f"spec.{path}"
+    return (
+        f"{path} was set outside {FILE} and overrides the value in the file; to apply that value: "
+        f"kn-lambda deploy FOLDER --name {function} {_FLAGS.get(name, f'--unset {key}')}"
+    )

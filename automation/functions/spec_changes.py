@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
+from automation.events import cron
 from automation.events.configuration import (
     MIXED_EVENT_CONFIGURATION,
     NEW_FUNCTION_CONFIGURATION,
@@ -109,8 +110,14 @@ def notes(state: FunctionState, request: EventInput) -> tuple[str, ...]:
     if not isinstance(event, FunctionDeploy):
         return ()
     found = setting_layers.apply_settings(base_spec(state, request), event).notes if event.layers else ()
+    for schedule in event.configuration.schedules:
+        if translated := cron.translate_from_aws(schedule.cron):
+            found += (
+                f"warning: the schedule `{schedule.cron}` has AWS's format, but its first field means "
+                f"seconds here; for its meaning on AWS, write `{translated}`",
+            )
     if request.build and (manifest := request.build.unpinned_manifest):
-        return (f"the packages in {manifest} are not pinned, so the build may also update them",)
+        found += (f"the packages in {manifest} are not pinned, so the build may also update them",)
     if event.has_source and state.managed_by not in ("", event.managed_by):
-        return *found, f"{state.managed_by} has managed this function; its next update overwrites this change"
+        found += (f"{state.managed_by} has managed this function; its next update overwrites this change",)
     return found

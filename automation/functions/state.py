@@ -228,6 +228,20 @@ class Author:
     """Set for an upgrade. Its revision is the original number of the deployment that it has rebuilt."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class GatedRelease:
+    """A release's change that has met an approval gate.
+
+    It outlives the pending approval, so that a rollback of the latest release never selects an older one.
+    """
+
+    release: Release
+    event_id: str
+    content_hash: str = ""
+    by: str = ""
+    at: datetime.datetime
+
+
 TOO_MANY_FAILED_CALLS: Final = "calls failed, more than"
 """Part of the `failure` of a deployment that was aborted although its instances are running."""
 
@@ -565,6 +579,10 @@ class FunctionState:
     """Number of the latest deployment that needed new instances although nothing else changed."""
     managed_by: str = ""
     """The tool that declares the function, according to the last deployment with code or an image."""
+    application: str = ""
+    """ID of the application that declares the function. Empty if no deployment has named one."""
+    gated_release: GatedRelease | None = None
+    """The last release whose change had to wait for approval, unless that change has been applied."""
 
     @property
     def spec(self) -> Spec:
@@ -720,6 +738,11 @@ class FunctionState:
         if deployment is None or self.deployment is None:
             return False
         return self.original_number(deployment) == self.original_number(self.deployment)
+
+    def has_run(self, deployment: Deployment | None) -> bool:
+        """Return whether a deployment's code and settings were ever ready, under any number."""
+        original = deployment and self.original_number(deployment)
+        return any(each.ready_at and self.original_number(each) == original for each in self.deployments)
 
     def find_handled(self, meta: EventMeta) -> HandledEvent | None:
         """Return the record of this event if it was handled and its reply is still stored."""

@@ -56,7 +56,7 @@ class Observed:
     outcomes: Mapping[Outcome, int] = field(default_factory=dict)
     """How its revisions handled their recent invocations. Needed only if `may_advise_rollback`."""
     asking: Sequence[tuple[str, StepJson]] = ()
-    """Durable runs that wait for a callback, each with its callback step."""
+    """Durable runs that wait for a callback or for an unreachable revision, each with that step."""
     undelivered: str = ""
     """Why events are not delivered to the function."""
     is_missing: bool = False
@@ -258,6 +258,9 @@ def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
     was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
     retry = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
     upgrade = _name_upgrade(description, replay_test["build_id"])
+    has_results = verdict and any(verdict["calls"].values())
+    # Code that did not start in the test would not start after a promotion.
+    may_start = has_results or was_not_run or (verdict and verdict["text"].startswith("inconclusive"))
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
@@ -268,7 +271,7 @@ def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
         note=f"Revision {replay_test['beside']} is serving traffic.",
         since=replay_test["began_at"],
         by=replay_test["by"],
-        remedies=(*([view] if verdict and any(verdict["calls"].values()) else []), *retry, promote, keep)
+        remedies=(*([view] if has_results else []), *retry, *([promote] if may_start else []), keep)
         if verdict
         else (),
     )
@@ -357,6 +360,14 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _failed_invocation_conditions(description, observed)
     yield from _loop_conditions(description, observed)
+    for run, step in [each for each in observed.asking if texts.is_blocked(each[1])][:1]:
+        yield Condition(
+            reason=Reason.RUN_BLOCKED,
+            title="A durable run cannot continue",
+            cause=f"run {run[: texts.SHORT_RUN_ID_LENGTH]} waits for {texts.describe_blockage(step)}",
+            note=texts.BLOCKED_RUN_ADVICE,
+            remedies=(Remedy(label="Move the runs", command=f"runs move {function_name(description)}"),),
+        )
     if observed.failures_error:
         yield Condition(
             reason=Reason.FAILURES_UNKNOWN,
@@ -521,7 +532,7 @@ def _decision_conditions(description: FunctionJson, observed: Observed) -> Itera
             by=by,
             remedies=(Remedy(label="Review the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )
-    for run, step in observed.asking:
+    for run, step in (each for each in observed.asking if not texts.is_blocked(each[1])):
         command = f"runs callback {run[: texts.SHORT_RUN_ID_LENGTH]} {quote(step['name'] or step['id'])} DATA"
         yield Condition(
             reason=Reason.QUESTION,

@@ -10,11 +10,13 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.api_types.plans import PlanJson
 from automation.api_types.rollouts import RolloutJson
+from automation.api_types.runs import StepJson
 from components import naming, stages
 
 SHORT_RUN_ID_LENGTH: Final = 8
 """Length of the run ID prefix that is printed. It is enough to identify the run."""
 VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+BLOCKED_RUN_ADVICE: Final = "If that revision has lost a secret or its image, restore it or move the run."
 _TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 _DISPLAY_TERMS: Final = {
     "call": "invocation",
@@ -28,17 +30,15 @@ _AUTOMATIC_ROLLBACK_PREFIX: Final = "rollout-of-"
 """Prefix of the cause of a revision that the platform restored automatically."""
 
 
-def secret_references(description: FunctionJson) -> list[str]:
-    """Return `SECRET/KEY` for the variables of the newest revision, and of one that still has traffic."""
-    if description["phase"] == "deleted":
-        return []
-    in_use = (
-        entry
-        for entry in description["revisions"]
-        if entry["revision"] == description["revision"] or traffic_percent(description, entry)
-    )
-    variables = (variable for entry in in_use for variable in entry["configuration"].get("secrets", ()))
-    return sorted({f"{entry['secret']}/{entry['key']}" for entry in variables})
+def is_blocked(step: StepJson) -> bool:
+    """Return whether a durable run's step stands for a revision that cannot be reached."""
+    return step["type"] == "handler" and step["error"] is not None
+
+
+def describe_blockage(step: StepJson) -> str:
+    """Describe what such a step waits for."""
+    assert step["error"] is not None
+    return f"{step['name']}, which cannot be reached ({step['error']['message']})"
 
 
 def secret_set_command(name: str, secret: str, key: str) -> str:

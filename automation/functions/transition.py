@@ -135,7 +135,10 @@ class Transition:
             return replace(self.state, pending_approval=None)  # Only its own can be pending.
         state = replace(self.state, desired_at=self.time, deleted_at=None, removed=None)
         if isinstance(event, FunctionDeploy) and event.has_source:
-            state = replace(state, managed_by=event.managed_by)
+            application = event.application.id if event.application else state.application
+            state = replace(
+                state, managed_by=event.managed_by, application="" if event.managed_by else application
+            )
         was_public = state.deployment is not None and state.deployment.current_spec.configuration.public
         return access.made_private(state) if was_public and not spec.configuration.public else state
 
@@ -156,6 +159,8 @@ class Transition:
             )
         if isinstance(event, FunctionDeploy) and event.release:  # Earlier releases ignore that field.
             reply = replace(reply, fields={**reply.fields, "release": event.release.id})
+            if state.gated_release and state.gated_release.event_id == meta.id:
+                state = replace(state, gated_release=None)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
         handled.append(replace(self._handled(meta, reply.status), fields=reply.fields, reason=reason))
         recorded = record_handled(state, handled, self.now)

@@ -6,16 +6,19 @@ pending, and it gives way to any other change: no change builds on it, and each 
 
 import datetime
 from dataclasses import replace
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from automation.errors import InvalidEvent, PlatformError, UpgradeConflict
 from automation.events.model import Commit, FunctionDeploy, FunctionEvent, FunctionRollback
 from automation.functions.build_transitions import supersede_upgrade
+from automation.functions.inputs import Promotion
 from automation.functions.state import BuildStatus, Deployment, FunctionState
 from automation.source.language_versions import split_runtime
 from automation.source.languages import DOCKERFILE
 
 _Error = TypeVar("_Error", bound=PlatformError)
+_UPGRADE_ROUND: Final = datetime.timedelta(days=1)
+"""Upgrades of two stages within this time are taken to have the same base image."""
 
 
 def resolve_upgrade(event: FunctionDeploy, state: FunctionState) -> FunctionDeploy:
@@ -60,6 +63,33 @@ def yield_to(event: FunctionEvent, state: FunctionState, now: datetime.datetime)
     return supersede_upgrade(state, now)
 
 
+def describe_undone_upgrade(state: FunctionState, promotion: Promotion) -> str:
+    """Return a warning if a promoted image would replace an upgraded one without having that upgrade."""
+    running, promoted = state.deployment, promotion.deployment
+    if running is None or running.image == promoted.image:
+        return ""
+    upgraded = _find_first_use(state, running)
+    if not (upgrade := state.author_of(upgraded.number).upgrade):
+        return ""
+    old, new = running.spec.image_runtime, promoted.spec.image_runtime
+    built_at = _find_first_use(promotion.source, promoted).deployed_at
+    if base := promotion.source.built:  # A build of new code may reuse an earlier image.
+        built_at = min(built_at, base.began_at)
+    is_older = promotion.source.author_of(promoted.number).upgrade is None and built_at < upgraded.deployed_at
+    is_older = is_older or built_at < upgraded.deployed_at - _UPGRADE_ROUND
+    if old == new and (upgrade.runtime or not is_older):
+        return ""
+    change = "an older base image" if old == new else f"{new} instead of {old}"
+    return (
+        f"this promotion undoes the upgrade of {state.function} in revision {upgraded.number}: the promoted "
+        f"image has {change}; upgrade the source stage first"
+    )
+
+
+def _find_first_use(state: FunctionState, deployment: Deployment) -> Deployment:
+    return next(each for each in state.deployments if each.image == deployment.image)
+
+
 def rejection(kind: type[_Error], event: FunctionDeploy, problem: str) -> _Error:
     """Return the error for an upgrade. A sender without the read permission does not learn the reason."""
     summary = f"cannot upgrade {event.function}"
@@ -70,8 +100,6 @@ def _find_obstacle(running: Deployment, runtime: str) -> str:
     """Return why a revision cannot be rebuilt on a runtime, or on its own if that is empty."""
     if not running.content_hash:
         return "it runs a prebuilt image; build a new one and deploy it"
-    if source := running.promoted_from:  # The next promotion would undo the upgrade.
-        return f"its image was promoted from stage {source.stage}; upgrade that stage, and promote it again"
     if running.configuration.durable:
         return "it is a durable function, and neither a replay test nor a canary covers its runs; deploy it"
     if running.spec.jobs:

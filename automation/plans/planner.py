@@ -5,11 +5,12 @@ An event whose plan triggers a gate waits for approval. The same event with that
 
 import datetime
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Final
 
-from automation.api_types.plans import PlanJson
+from automation.api_types.plans import Effect, PlanJson
 from automation.builds.preparation import PreparedContext
 from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.open_runs import OpenRuns
@@ -37,10 +38,10 @@ from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_ids import EXPIRED, REJECTED
 from automation.functions.plan_model import CodeChange, Demand, Plan, Step, service_demand
 from automation.functions.plan_permissions import Permission
-from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
+from automation.functions.plan_summary import SummaryLine, is_upgrade_only, list_next_times, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import FunctionState
+from automation.functions.state import FunctionState, GatedRelease
 from automation.functions.state_machine import decide
 from automation.invocations.job_runs import max_concurrent_jobs
 from automation.plans.approval_gate_tracker import ApprovalGates
@@ -53,6 +54,8 @@ from automation.source import build_context
 from components.manifests import function as manifests
 from components.settings.tenant_quotas import Quota
 from kn_common.system import System
+
+_BOOKKEEPING: Final = ("desired_at", "handled", "known", "wary", "strict_wrappers")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -134,7 +137,7 @@ class PlannedEvent:
     ) -> None:
         self.quota_usage = quota_usage
         self.request, self.before, self.context = request, before, context
-        self.pending, self.planner = pending, planner
+        self.pending, self.planner, self._now = pending, planner, now
         state, commands = decision
         reply = next(command.reply for command in commands if isinstance(command, SendReply))
         self.reply = with_url(reply, state, planner.settings)
@@ -191,7 +194,37 @@ class PlannedEvent:
         """The plan's human-readable summary."""
         cpu_limit = self.planner.settings.functions.cpu_limit
         changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code, cpu_limit)
-        return *changes, *self._replay_test_lines(), *self._quota_lines()
+        return (
+            *changes,
+            *list_next_times(self.before, self.final_state, self._now),
+            *self._superseded_lines(),
+            *self._replay_test_lines(),
+            *self._quota_lines(),
+        )
+
+    def _superseded_lines(self) -> Iterator[SummaryLine]:
+        """Describe the earlier changes that the event discards. No Kubernetes object stands for them."""
+        before, test = self.before, self.before.replay_test
+        kept = self.state.replay_test
+        if test and test.is_open and (kept is None or kept.id != test.id or kept.is_dropped):
+            yield SummaryLine(about="replaces", text=f"the change that waits in replay test {test.id}")
+        decided = approval_policy.update_pending_approval(before, self.state, self._now)
+        if not self.gates and (pending := approval_policy.superseded_approval(before, decided)):
+            yield SummaryLine(
+                about="replaces", text=f"the change that is pending approval ({pending.plan_id})"
+            )
+        promotion = self.request.promotion
+        if promotion and (warning := upgrades.describe_undone_upgrade(before, promotion)):
+            yield SummaryLine(about="upgrade", text=warning, attention=True)
+
+    @property
+    def effect(self) -> Effect:
+        """What the event changes. Any field of the state counts, apart from those that every event writes."""
+        before, after = self.before, self.final_state
+        if self.summary or before.configuration != after.configuration:
+            return "function"
+        ignored = {name: getattr(before, name) for name in _BOOKKEEPING}
+        return "none" if replace(after, **ignored) == before else "record"
 
     def _quota_lines(self) -> list[SummaryLine]:
         configured = self.planner.settings.tenants.quotas_of(self.before.function.owner)
@@ -272,6 +305,12 @@ class PlannedEvent:
             state.deployment.number if state.deployment else None for state in (self.before, self.final_state)
         ]
         extra_fields: PlanJson = {
+            "effect": self.effect,
+            "quotas": {
+                quota: {"increase": usage.increase, "used": usage.used, "limit": usage.limit}
+                for quota, usage in self.quota_usage.items()
+                if usage.limit is not None
+            },
             "summary": [line.as_json() for line in self.summary],
             "code": self.code.as_json() if self.code else None,
             "revision_before": revisions[0],
@@ -280,6 +319,7 @@ class PlannedEvent:
             "reason": getattr(event, "reason", "") or None,
             "gates": list(self.gates),
             "upgrade_only": bool(self.plan.steps)
+            and not any(self._superseded_lines())
             and is_upgrade_only(self.before, self.final_state, self.code),
             "can_be_tried": self.supports_replay_test,
             "widens_access": access.describe_widening(self.before, self.final_state) or None,
@@ -370,6 +410,12 @@ def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
     message = f"{pending.type} {pending.id}: pending approval"
     state = upgrades.yield_to(event, before, now)
     apply = ApplyStack(message=message, records=state == before)
+    if isinstance(event, FunctionDeploy) and event.release and pending.id == meta.id:
+        code = planned.context.build.content_hash if planned.context else ""
+        gated = GatedRelease(
+            release=event.release, event_id=pending.id, content_hash=code, by=pending.by, at=now
+        )
+        state = replace(state, gated_release=gated)
     return Decision(replace(state, pending_approval=pending), (apply, send_reply))
 
 

@@ -36,6 +36,8 @@ class Usage:
     used: int
     limit: int | None
     """None means no limit."""
+    increase: int = 0
+    """The part of `used` that a planned change adds."""
 
 
 class TenantQuotas:
@@ -121,7 +123,7 @@ class TenantQuotas:
                     if (name := reservation.function) != function and name.third_party_id not in ignored:
                         others[name] = max(others.get(name, 0), reservation.amounts.get(quota, 0))
                 used = after[quota] + _by_stage(quota, others, stage).total()
-                usage[quota] = Usage(used, self.limit(tenant, quota))
+                usage[quota] = Usage(used, self.limit(tenant, quota), after[quota] - before.get(quota, 0))
             for quota, expected in usage.items():
                 if expected.limit is not None and expected.used > expected.limit:
                     raise StackBusy(

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from automation.api_types.runs import JobProgressJson, RunJson, StepJson
 from automation.events.schedule_events import schedule_of
-from automation.functions.texts import invocation_kind
+from automation.functions.texts import describe_blockage, invocation_kind, is_blocked
 
 _TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
 """Fields of an event's data that identify its subject."""
@@ -88,6 +88,8 @@ def describe_callback_response(by: str | None, result: Any, *, failed: bool = Fa
 
 def describe_wait(step: StepJson) -> str:
     """Describe what a durable run's step waits for, such as `a callback: approval`."""
+    if is_blocked(step):
+        return describe_blockage(step)
     if step["type"] == "handler":
         times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"
         return f"its handler, which failed {times}"

@@ -75,7 +75,8 @@ def _nodejs_signature_problem(code: Code, entry: str, name: str) -> str:
     if value.parameters is None or value.variable:  # A variable may get another value.
         return ""
     if exported not in (name, *NODEJS_HANDLER_NAMES):
-        return f"exports only {exported}; set spec.runtime.handler to `module.{exported}`, or {_NODEJS_HINT}"
+        handler = f"{entry.rpartition('.')[0]}.{exported}"
+        return f"exports only {exported}; set spec.runtime.handler to `{handler}`, or {_NODEJS_HINT}"
     is_middleware = value.parameters[:2] in (("req", "res"), ("request", "response"))
     if value.required > (2 if is_middleware else 3):  # The third may be AWS Lambda's callback.
         return f"defines {exported} with {value.required} parameters; {_SIGNATURE_RULE}: {_NODEJS_HINT}"

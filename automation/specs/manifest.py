@@ -100,13 +100,19 @@ class Manifest(NamedTuple):
         return self.document.get("stages") or {}
 
     @property
+    def stage_sections(self) -> dict[str, dict[str, Any]]:
+        """The shared `stages` and the function's own, by their path."""
+        own = (self.functions.get(self.function) or {}).get("stages") or {}
+        return {"stages": self.overrides, f"functions.{self.function}.stages": own}
+
+    @property
     def applied_overrides(self) -> dict[str, dict[str, Any]]:
         """The overrides of the function and of the stage by their path, in the order of merging."""
         path, own = f"functions.{self.function}", dict(self.functions.get(self.function) or {})
-        by_stage = {"stages": self.overrides, f"{path}.stages": own.pop("stages", None) or {}}
+        own.pop("stages", None)
         return ({path: own} if own else {}) | {
             f"{section}.{key}": entries[key] or {}
-            for section, entries in by_stage.items()
+            for section, entries in self.stage_sections.items()
             for key in select_keys(entries, self.stage)
         }
 
@@ -274,12 +280,12 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
 def describe_ignored_keys(manifest: Manifest) -> Iterator[str]:
     """Yield warnings about top-level keys that look like settings. Release 0.2.0 deployed such files."""
     for name, value in manifest.document.items():
-        is_near_stages = get_close_matches(name.lower(), ["stages"], 1, _STAGES_TYPO_RATIO)
+        similar = get_close_matches(name.lower(), _EXAMPLES, 1, _STAGES_TYPO_RATIO)
         if name in _IGNORED_SECTIONS:
             yield manifest.describe_problem(name, f"{name} is ignored at the top level; move it under spec")
-        elif name != "stages" and isinstance(value, dict) and is_near_stages:
+        elif name not in _EXAMPLES and isinstance(value, dict) and similar:
             yield manifest.describe_problem(
-                name, f"{name} is ignored; did you mean stages?", example_of="stages"
+                name, f"{name} is ignored; did you mean {similar[0]}?", example_of=similar[0]
             )
 
 

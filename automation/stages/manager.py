@@ -23,6 +23,7 @@ from automation.events.model import EventMeta, FunctionId, Reply, Sender, Servic
 from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import DEFAULT_LIMIT, read_states
 from automation.functions import releases
+from automation.functions.approval_policy import with_expiry
 from automation.invocations import delayed_events
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.quotas.stage_expiries import Expiry
@@ -76,7 +77,7 @@ class StageManager:
             functions = deps.function_list.ids(tenant_id)
             stacks = [function.stack for function in functions if function.third_party_id == tenant_id]
             states = read_states(deps.stacks, stacks, DEFAULT_LIMIT, deps.system)
-            return releases.list_releases(filter(None, states))
+            return releases.list_releases(with_expiry(state, deps.clock()) for state in states if state)
 
         return await self._threads.run(read, requester(tenant_id))
 

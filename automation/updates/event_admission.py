@@ -35,8 +35,8 @@ from automation.events.model import (
     FunctionEvent,
     FunctionRollback,
 )
-from automation.functions import admission, releases, replay_tests, upgrades
-from automation.functions.state import FunctionState
+from automation.functions import admission, releases, replay_tests, revisions, texts, upgrades
+from automation.functions.state import Deployment, FunctionState
 from automation.quotas.stage_expiries import Expiry
 from automation.settings import AutomationSettings
 from automation.stages.inventory import Stage, read_stages
@@ -103,7 +103,10 @@ def check_with_state(
     if state.has_handled(event.meta):
         return event
     if isinstance(event, FunctionRollback) and event.release:
-        return releases.resolve_rollback(event, state)
+        event = releases.resolve_rollback(event, state)
+        _require_startable(state, revisions.rollback_target(state, event), deps)
+    if isinstance(event, FunctionDeploy) and deps.settings.functions.ownership_check:
+        _require_ownership(event, state)
     if isinstance(event, BuildComplete | BuildFailed):
         admission.require_verified_result(event, deps.settings)
     if isinstance(event, FunctionDeploy) and event.upgrade:
@@ -114,6 +117,37 @@ def check_with_state(
         secrets = (variable.secret for variable in variables)
         deps.secret_owners.require_for_tenant(event.function.third_party_id, secrets, dry_run=dry_run)
     return event
+
+
+def _require_ownership(event: FunctionDeploy, state: FunctionState) -> None:
+    """Reject a deployment that replaces another application's function without a confirmation."""
+    claim = event.application
+    if claim and state.application not in ("", claim.id, claim.replaces):
+        remedy = "rename your function, or replace it with --yes (in an event: application.replaces)"
+        raise InvalidEvent(
+            f"{state.function} belongs to the application {state.application}, not {claim.id}; {remedy}",
+            public=f"{state.function} belongs to another application; {remedy}",
+        )
+
+
+def _require_startable(state: FunctionState, target: Deployment, deps: Dependencies) -> None:
+    """Reject a rollback to a revision that lacks a secret or an image. A failed check must not block it."""
+    if state.is_newest(target):
+        return
+    problems = []
+    for variable in target.configuration.secrets:
+        with contextlib.suppress(PlatformError):
+            if variable.key not in deps.secret_storage.read(variable.secret):
+                command = texts.secret_set_command(str(state.function), variable.secret, variable.key)
+                remedy = f"store it with `kn-lambda {command}`" if command else f"add it to {variable.secret}"
+                problems.append(f"the secret {variable.key} no longer exists; {remedy}")
+    with contextlib.suppress(PlatformError):
+        is_missing = deps.images.has_image(target.image) is False
+        if is_missing and target.content_hash not in deps.revision_code.available(state.function):
+            problems.append(f"its image is missing and cannot be rebuilt; push {target.image} again")
+    if problems:
+        summary = f"revision {target.number} of {state.function} could not start"
+        raise InvalidEvent(f"{summary}: {'; '.join(problems)}", public=summary)
 
 
 def check_upgrade_evidence(event: FunctionEvent, state: FunctionState, deps: Dependencies) -> list[str]:

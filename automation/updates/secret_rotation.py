@@ -18,7 +18,7 @@ from automation.dependencies import Dependencies
 from automation.errors import ApprovalDenied, DeployFailed, Fault, InvalidEvent, PlatformError, StackBusy
 from automation.events.model import EventMeta, FunctionId, FunctionRestart, Reply, Sender
 from automation.events.types import TYPE_PREFIX
-from automation.functions import approval_policy, plan_ids, rollouts
+from automation.functions import approval_policy, plan_ids, revisions, rollouts
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.conditions import Reason
 from automation.outbox.audit_log import AuditEntry, AuditLog
@@ -114,6 +114,7 @@ class SecretRotation:
                 f"cannot delete {key}: {names or 'a function of another tenant'} could not start without it; "
                 "deploy without this secret first"
             )
+        await self._run(owner, partial(self._require_no_unfinished_use, owner, key, scope))
         entry = _audit_entry("secret.delete", owner, [key], sender.name)
         async with self._audit_log.record(entry, dry_run=dry_run):
             await self._secrets.update(
@@ -175,6 +176,26 @@ class SecretRotation:
             for entry in self._deps.function_list.summaries()
             if not references.isdisjoint(entry.get("secrets", ()))
         ]
+
+    def _require_no_unfinished_use(self, owner: FunctionId, key: str, scope: str) -> None:
+        """Raise InvalidEvent if a durable run or a pending change needs a key. The list shows neither."""
+        deps, reference = self._deps, f"{secret_name_of(owner)}/{key}"
+        busy = (each for each in deps.function_list.summaries(owner.owner) if each["status"]["conditions"])
+        for function in sorted(
+            {*map(FunctionId.from_json, busy), *deps.open_runs.list_functions(owner.owner)}
+        ):
+            state, name = deps.state(function), function if function.matches(scope) else "FUNCTION"
+            if reference in revisions.list_secrets(revisions.list_pending(state)):
+                raise InvalidEvent(
+                    f"cannot delete {key}: a pending change of {name} could not start without it; deploy "
+                    "without this secret first"
+                )
+            in_use = revisions.list_in_use(state, deps.open_runs.revisions(function))
+            if reference in revisions.list_secrets(in_use):
+                raise InvalidEvent(
+                    f"cannot delete {key}: durable runs of {name} wait on an earlier revision that needs it; "
+                    f"let them finish, cancel them, or move them with `kn-lambda runs move {name}`"
+                )
 
     async def _with_gates(self, change: SecretChange) -> SecretChange:
         """Add the gates that would hold a restart, because any new instance reads the new values."""
@@ -343,6 +364,8 @@ class SecretRotation:
         failure = rollouts.start_failure(state, restart.revision)
         if failure is None:
             return restart
+        if failure and not state.has_run(state.applied):  # It would fail with any value.
+            restart = replace(restart, was_failing=True)
         return replace(restart, result=Result.FAILED if failure else Result.READY, message=failure)
 
     async def _run(self, function: FunctionId, call: Callable[[], _Result]) -> _Result:

@@ -213,6 +213,11 @@ class FunctionSettings(Group):
 
     A trailing `*` matches any suffix. `*` alone matches every source that does not belong to a tenant.
     """
+    ownership_check: bool = setting(values.flag, False, variable="FUNCTION_OWNERSHIP_CHECK")
+    """Whether a deployment needs a confirmation, such as `--yes`, to replace another application's function.
+
+    If `false`, a deployment without a terminal gets a warning.
+    """
     loop_detection: bool = setting(values.flag, False, variable="FUNCTION_LOOP_DETECTION")
     """Whether a chain of events stops once the same function has run 8 times in it.
 

@@ -31,6 +31,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "functionKeepWarmSeconds": "300",  # web functions have fewer cold starts
         "functionLimitsMillicores": "1000",  # instances start without CPU throttling
         "functionLoopDetection": "true",
+        "functionOwnershipCheck": "true",
         "functionSafeToEvict": "true",
         "knativeEventingMinimal": "true",  # saves 7 pods that the platform does not use
         "knativeProbeMilliseconds": "50",  # requests reach a new instance sooner

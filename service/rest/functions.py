@@ -22,7 +22,7 @@ from automation.concurrency.requesters import requester
 from automation.errors import PlatformError
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
-from automation.events.string_formats import OBJECT_NAME, Syntax
+from automation.events.string_formats import OBJECT_NAME, PRINTABLE, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
 from automation.functions.status import status_of
@@ -54,6 +54,7 @@ PHASES: Final = tuple(phase.value for phase in Phase)
 _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": TENANT_ID,
     "q": Syntax("1 to 127 characters", lambda text: 0 < len(text) < 128),
+    "application": PRINTABLE,
     "phase": Syntax(", ".join(PHASES), PHASES.__contains__),
     "limit": parameters.integer_range(MAX_LIMIT),
     "continue": Syntax("the `continue` token of the previous page", OBJECT_NAME.accepts),

@@ -31,6 +31,7 @@ SHARED_PATH: Final = "/tenants/{third_party_id}/secrets"
 
 _EXAMPLE: Final = '{"values": {"API_KEY": "…"}, "restart": true}'
 _FIELDS: Final = ("values", "restart")
+_MAX_KEYS: Final = 1000
 _MAX_BODY_BYTES: Final = 2 * 1024 * 1024
 """Kubernetes limits a Secret to 1 MiB, and JSON needs room for escapes."""
 
@@ -118,6 +119,8 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[dict[str, bytes], bool]:
 
 def validate_values(values: Mapping[str, bytes]) -> None:
     """Check keys and values. Raises InvalidEvent, which quotes no value."""
+    if len(values) > _MAX_KEYS:
+        raise InvalidEvent(f"the request has {len(values)} secrets; allowed: {_MAX_KEYS}; send them in parts")
     if problems := [problem for entry in values.items() if (problem := _find_problem(*entry))]:
         raise InvalidEvent("; ".join(problems), details=tuple(problems))
 

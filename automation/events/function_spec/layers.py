@@ -2,18 +2,26 @@
 
 from typing import Final
 
-from automation.events.configuration import ENV_PREFIX, Layers
-from automation.events.field_readers import Fields, section
+from automation.events.configuration import ALL_FIELDS, ENV_PREFIX, SCALARS, Layers
+from automation.events.field_readers import Fields, section, spellings
 from automation.events.function_spec.aliases import to_wire_names
 from automation.events.function_spec.settings import parse_configuration
 
-_UNSETTABLE: Final = {
-    "scaling.minReplicas": "min_scale",
-    "scaling.maxReplicas": "max_scale",
-    "runtime.handler": "handler",
-    "runtime.version": "runtime",
+SETTING_PATHS: Final = {
+    **{name: spellings(name)[-1] for name in sorted(ALL_FIELDS - {"env", "secrets"})},
+    **{name: field.path for name, field in SCALARS.items()},
+    "cpu_request": "resources.requests.cpu",
+    "memory_request": "resources.requests.memory",
+    "cpu_limit": "resources.limits.cpu",
+    "memory_limit": "resources.limits.memory",
+    "failures": "rollout.failures",
+    "public": "http.public",
+    "handler": "runtime.handler",
+    "runtime": "runtime.version",
+    "jobs": "jobs",
 }
-"""The settings other than variables that flags can unset."""
+"""The path below `spec` of each setting other than variables."""
+_UNSETTABLE: Final = {path: name for name, path in SETTING_PATHS.items()}
 
 
 def parse_layers(fields: Fields) -> Layers:
