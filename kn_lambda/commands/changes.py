@@ -211,17 +211,20 @@ def delete(args: Namespace, output: Output) -> int:
     with connect_service(args) as service:
         names = [_require_function(service, name) for name in args.names]
         if not args.plan:
-            confirm(
-                f"delete {', '.join(f'{name}{_describe_active_runs(service, name)}' for name in names)}",
-                args,
-                output,
-            )
+            confirm_deletion(service, names, args, output)
         for name in names:
             reply = send_change(service, "service.delete", {}, args, name)
             if len(names) > 1:
                 output.info(output.colorize("bold", name))
             exit_status = max(exit_status, print_reply(reply, output, [name], service))
     return exit_status
+
+
+def confirm_deletion(service: Service, names: list[str], args: Namespace, output: Output) -> None:
+    """Ask whether to delete functions, and mention their active runs. Raises CommandError."""
+    confirm(
+        f"delete {', '.join(name + _describe_active_runs(service, name) for name in names)}", args, output
+    )
 
 
 def _describe_active_runs(service: Service, name: str) -> str:

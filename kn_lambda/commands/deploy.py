@@ -24,10 +24,11 @@ from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands.build import follow_build
+from kn_lambda.commands.deploy_members import claim_function
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.deployments import promotion, rollout
-from kn_lambda.deployments.plans import notes_of, print_reply, send_change
+from kn_lambda.deployments.plans import find_effect, list_undone_upgrades, notes_of, print_reply, send_change
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import function_names, git
 from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
@@ -57,13 +58,20 @@ class PreparedDeployment:
     def send(self, service: Service, args: Namespace) -> ReplyJson:
         """Send the event, or with `--dry-run` request its plan. Raises CommandError."""
         with _explain_rejection(args, self.name):
-            return send_change(service, EVENT_TYPE, self.data, args, self.name)
+            reply = send_change(service, EVENT_TYPE, self.data, args, self.name)
+        if notes := reply.get("reply", reply).get("notes"):  # The control plane does not know the folder.
+            notes[:] = [note.replace("deploy FOLDER", f"deploy {shlex.quote(args.folder)}") for note in notes]
+        return reply
+
+    def request_plan(self, service: Service, args: Namespace) -> ReplyJson:
+        """Send the event as a dry run. Raises CommandError."""
+        return self.send(service, Namespace(**{**vars(args), "plan": True, "plan_id": ""}))
 
 
-def deploy(args: Namespace, service: Service, output: Output) -> int:
-    """Build and deploy one function, and print its URL when it is ready."""
+def deploy(args: Namespace, service: Service, output: Output, root: Path | None = None) -> int:
+    """Build and deploy one function, and print its URL when it is ready. `root` is its application."""
     deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
-    prepared = prepare_deployment(args, service, output)
+    prepared = prepare_deployment(args, service, output, root=root)
     name = prepared.name
     with rollout.explain_interrupt(name):
         reply = prepared.send(service, args)
@@ -152,6 +160,12 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         is_qualified = args.third_party or "/" in args.name
         short_name = args.name if is_qualified else f"{metadata['namespace']}/{args.name}"
     name = service.qualify_name(_apply_tenant_flag(args, short_name))
+    declared, tenant_id = metadata.get("namespace"), name.partition("/")[0]
+    if declared and not args.third_party and stages.owner_of(str(declared)) != stages.owner_of(tenant_id):
+        output.warn(
+            f"function.yaml names the tenant {declared}, but --name deploys to {name}; to use that tenant, "
+            f"write --name {declared}/{name.partition('/')[2]}"
+        )
     if args.from_stage is not None:
         promotion.validate_flags(args, name)
     spec = _read_spec(args, name) if has_folder else {}
@@ -236,7 +250,7 @@ def _unset_paths(args: Namespace) -> list[str]:
         "runtime.version": args.runtime,
     }
     return [
-        *(f"env.{name}" for name in args.unset),
+        *(name.removeprefix("spec.") if "." in name else f"env.{name}" for name in args.unset),
         *(name for name, value in flags.items() if value == AUTO),
     ]
 
@@ -297,9 +311,9 @@ def _parse_percentages(text: str) -> list[int]:
         ) from None
 
 
-def plan(args: Namespace, service: Service, output: Output) -> int:
+def plan(args: Namespace, service: Service, output: Output, root: Path | None = None) -> int:
     """Show the changes that the deployment of one function would make."""
-    prepared = prepare_deployment(args, service, output)
+    prepared = prepare_deployment(args, service, output, root=root)
     reply = prepared.send(service, args)
     print_reply(reply, output, [prepared.name])
     suggest_check(reply, args, prepared.name, output)
@@ -308,7 +322,7 @@ def plan(args: Namespace, service: Service, output: Output) -> int:
 
 def check_expected_changes(plans: Iterable[ReplyJson], args: Namespace, output: Output) -> Exit:
     """Return the exit status of `plan`, which depends on `--expect-no-changes`."""
-    changing = [reply for reply in plans if reply["changes"] or reply.get("configuration")]
+    changing = [reply for reply in plans if find_effect(reply) == "function"]
     if not (changing and args.expect_no_changes):
         return Exit.DONE
     if all(reply.get("upgrade_only") for reply in changing):
@@ -318,7 +332,7 @@ def check_expected_changes(plans: Iterable[ReplyJson], args: Namespace, output: 
 
 
 def prepare_deployment(
-    args: Namespace, service: Service, output: Output, *, announce: bool = True
+    args: Namespace, service: Service, output: Output, *, announce: bool = True, root: Path | None = None
 ) -> PreparedDeployment:
     """Check one function and upload its code. `announce` is false if the caller has named the target."""
     name, data = build_event_data(args, service, output)
@@ -331,8 +345,12 @@ def prepare_deployment(
     from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
 
     current = find_current(service, name)
-    confirm_overwrite([describe_overwrite(current, args, name)], args, output)
-    return add_code(args, service, name, data, current, output)
+    takeover = claim_function(args, root, current, data, output)
+    confirm_overwrite([takeover or describe_overwrite(current, args, name)], args, output)
+    prepared = add_code(args, service, name, data, current, output)
+    if current and args.from_stage is not None and not args.plan:
+        confirm_overwrite(list_undone_upgrades(prepared.request_plan(service, args)), args, output)
+    return prepared
 
 
 def resolve_settings(

@@ -13,8 +13,8 @@ import secrets
 import threading
 import time
 from argparse import Namespace
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
@@ -22,14 +22,17 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.functions.status import deployment_outcome
+from automation.functions.texts import describe_rollout_traffic
 from components import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands import deploy
+from kn_lambda.commands.deploy_members import UndeclaredMembers, claim_function
 from kn_lambda.commands.missing_secrets import describe_missing_value
+from kn_lambda.commands.releases import fetch_releases
 from kn_lambda.commands.runs_check import print_waiting_runs
 from kn_lambda.deployments import parallel
-from kn_lambda.deployments.plans import notes_of, print_reply, show_plan
+from kn_lambda.deployments.plans import find_effect, list_undone_upgrades, notes_of, print_reply, show_plan
 from kn_lambda.deployments.progress import Progress
 from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
 from kn_lambda.errors import CommandError, Exit, UnreachableError
@@ -56,13 +59,17 @@ class Member:
     """The arguments that deploy this function alone."""
     was_found: bool
     """Whether a search has found it, as opposed to the user naming its folder."""
+    root: Path | None
+    """The folder of its application, if it has one."""
     name: str = ""
     data: dict[str, Any] = field(default_factory=dict)
     prepared: deploy.PreparedDeployment | None = None
     current: FunctionJson | None = None
     """The function before the release."""
     missing_secrets: list[str] = field(default_factory=list)
+    takeover_warning: str = ""
     overwrite_warning: str = ""
+    plan: ReplyJson | None = None
     result: str = ""
     """The reply's status, until the final result is known. Empty until it is checked or submitted."""
     exit: int = Exit.DONE
@@ -94,21 +101,14 @@ class _CollectingOutput(Output):
         self.messages.append((True, text))
 
 
-@dataclass
-class _MessageOutput(Output):
-    """Prints a result as a message, because the release has one result for all functions."""
-
-    def result(self, data: Any, text: str = "", names: Iterable[str] = ()) -> None:
-        self.info(text)
-
-
 class Release:
     """One command's deployments of several functions. Methods raise CommandError."""
 
     def __init__(self, members: list[Member], args: Namespace, service: Service, output: Output) -> None:
         self._members, self._args, self._service, self._output = members, args, service, output
-        self._messages = _MessageOutput(quiet=output.quiet, colour=output.colour)
+        self._messages = output.as_messages()
         self._id = f"rel-{secrets.token_hex(4)}"
+        self._is_recorded = False
         self._started_at = time.monotonic()
         self._errors = defaultdict[tuple[str, str], list[Member]](list)
         """The functions with each error and hint that is not printed yet."""
@@ -122,12 +122,18 @@ class Release:
         """
         args = self._args
         self._name_members(requires_all=requires_all)
-        announce_targets(self._service, args, [member.name for member in self._members if member.name])
-        self._prepare()
-        if requires_all or args.changed or args.plan:
-            self._plan(skips_unchanged=requires_all or args.changed)
+        names = [member.name for member in self._members if member.name]
+        announce_targets(self._service, args, names)
+        with parallel.start_all(self._find_undeclared, [names]) as (listing,):
+            self._prepare()
+            if requires_all or args.changed or args.plan or args.from_stage is not None:
+                self._plan(skips_unchanged=requires_all or args.changed)
+            undeclared = listing.result()
+        if requires_all:
+            self._check_quotas()
         has_problems = any(member.exit for member in self._members)
         self._print_errors()
+        undeclared.report(args, self._output)
         if args.plan:
             self._print_plans()
         elif requires_all and has_problems:
@@ -139,9 +145,19 @@ class Release:
         self._report()
         status = next((member.exit for member in self._members if member.exit), Exit.DONE)
         if args.command == "plan" and not status:
+            if undeclared and args.expect_no_changes:
+                return Exit.CHANGES
             plans = (member.reply for member in self._members if member.reply and member.result == "planned")
             return deploy.check_expected_changes(plans, args, self._output)
-        return status
+        return undeclared.prune(args, status, names, self._output)
+
+    def _find_undeclared(self, names: list[str]) -> UndeclaredMembers:
+        applications = defaultdict[Path, list[Path]](list)
+        is_known = len(names) == len(self._members)  # An invalid function.yaml may declare any function.
+        for member in self._members:
+            if member.root and is_known:
+                applications[member.root].append(Path(member.args.folder))
+        return UndeclaredMembers(applications, names, self._service)
 
     def _name_members(self, *, requires_all: bool) -> None:
         """Read each function.yaml. A duplicate name stops the command, because neither function is right."""
@@ -192,7 +208,8 @@ class Release:
             return
         with self._cluster_access:
             member.missing_secrets = deploy.resolve_settings(member.args, service, name, member.data, output)
-        member.overwrite_warning = describe_overwrite(current, member.args, name)
+        member.takeover_warning = claim_function(member.args, member.root, current, member.data, self._output)
+        member.overwrite_warning = member.takeover_warning or describe_overwrite(current, member.args, name)
         member.prepared = deploy.add_code(member.args, service, name, member.data, current, output)
 
     def _report_missing_value(self, key: str, members: list[Member]) -> None:
@@ -211,17 +228,38 @@ class Release:
         with parallel.start_all(self._request_plan, prepared) as futures:
             for member, future in zip(prepared, futures, strict=True):
                 with self._isolate_errors(member):
-                    plan = future.result()
+                    member.plan = plan = future.result()
                     if member.exit:
                         continue
-                    if skips_unchanged and not _has_changes(plan):
+                    if "effect" not in plan and _has_open_change(member.current):
+                        plan["effect"] = "function"
+                    if skips_unchanged and find_effect(plan) != "function" and not member.takeover_warning:
                         member.reply, member.result = plan["reply"], _UNCHANGED
+                        for note in plan["reply"].get("notes", ()):
+                            self._output.info(sanitize(f"{member.label}: {note}"))
                     elif self._args.plan:
                         member.reply, member.result = plan, plan["status"]
 
     def _request_plan(self, member: Member) -> ReplyJson:
         assert member.prepared is not None
-        return member.prepared.send(self._service, Namespace(**{**vars(member.args), "plan": True}))
+        return member.prepared.request_plan(self._service, member.args)
+
+    def _check_quotas(self) -> None:
+        """Reject functions that fit a quota one by one, but not together. They share one stage."""
+        added = Counter[tuple[str, str]]()
+        for member in self._members:
+            quotas = member.plan.get("quotas", {}) if member.plan and not member.exit else {}
+            with self._isolate_errors(member):
+                for quota, usage in quotas.items():
+                    key = member.name.partition("/")[0], quota
+                    if quota != "stages" and usage["used"] + added[key] > usage["limit"]:
+                        raise CommandError(
+                            f"quota exceeded: the {quota} quota is {usage['limit']}, and the release's "
+                            "functions exceed it together; free some of it, or ask the operator to raise it",
+                            Exit.USAGE_ERROR,
+                            "tenants",
+                        )
+                    added[key] += usage["increase"]
 
     def _print_plans(self) -> None:
         planned = self._select("planned")
@@ -237,24 +275,47 @@ class Release:
 
     def _roll_out(self, *, is_brief: bool) -> None:
         changed = self._select("")
-        confirm_overwrite((member.overwrite_warning for member in changed), self._args, self._output)
+        warnings = [member.overwrite_warning for member in changed]
+        warnings += (line for member in changed if member.plan for line in list_undone_upgrades(member.plan))
+        confirm_overwrite(warnings, self._args, self._output)
         try:
             for member in changed:
                 with self._isolate_errors(member):
                     self._submit(member)
-            self._extend_stage()
+            self._update_records()
             self._print_errors()
             if not self._args.no_wait:
                 self._wait(is_brief=is_brief)
+            self._print_unfinished()
         except KeyboardInterrupt:
             raise KeyboardInterrupt(
                 "the deployments that were already submitted continue\n  to follow them: kn-lambda releases"
             ) from None
         replies = [member.reply.get("reply", member.reply) for member in changed if member.reply]
         if any("release" in reply and reply["status"] != "skipped" for reply in replies):
-            self._output.info(f"release {self._id}\n  to undo it: kn-lambda rollback --release {self._id}")
+            self._is_recorded = not all(member.exit for member in changed) or self._is_listed(changed)
+            if self._is_recorded:
+                self._output.info(
+                    f"release {self._id}\n  to undo it: kn-lambda rollback --release {self._id}"
+                )
         elif is_brief and replies and not any("release" in reply for reply in replies):
             self._output.warn("the control plane does not record releases; upgrade it to roll one back")
+
+    def _is_listed(self, changed: list[Member]) -> bool:
+        """Return whether the release exists. A concurrent one may have replaced all of its changes."""
+        tenant_ids = {member.name.partition("/")[0] for member in changed}
+        return any(
+            each["id"] == self._id for tenant in tenant_ids for each in fetch_releases(self._service, tenant)
+        )
+
+    def _print_unfinished(self) -> None:
+        """Name what unchanged functions still wait for, such as the promotion of a canary."""
+        for member in self._select(_UNCHANGED):
+            if (function := member.current) and (rollout := function["rollout"]):
+                outcome = deployment_outcome(function, function["revision"])
+                if outcome or rollout["percent"] < 100:
+                    traffic = f"revision {function['revision']} {describe_rollout_traffic(rollout)}"
+                    self._output.info(sanitize(f"{member.label}: {outcome.line if outcome else traffic}"))
 
     def _submit(self, member: Member) -> None:
         assert member.prepared is not None
@@ -270,12 +331,12 @@ class Release:
         for note in notes_of(reply):
             self._output.info(f"  {note}")
 
-    def _extend_stage(self) -> None:
-        """Send the events of unchanged functions if they have a time to live. Nothing else changes."""
-        for member in self._select(_UNCHANGED) if self._args.ttl else ():
-            assert member.prepared is not None
-            with self._isolate_errors(member):
-                member.prepared.send(self._service, member.args)
+    def _update_records(self) -> None:
+        """Send the events of unchanged functions if they extend the stage, or change their records."""
+        for member in self._select(_UNCHANGED):
+            if member.prepared and member.plan and (self._args.ttl or find_effect(member.plan) == "record"):
+                with self._isolate_errors(member):
+                    member.prepared.send(self._service, member.args)
 
     def _wait(self, *, is_brief: bool) -> None:
         """Wait for the functions. A broken one counts as failed even if it is unchanged, so that CI fails."""
@@ -301,6 +362,7 @@ class Release:
             raise
         member.set_urls(function)
         if member.result == _UNCHANGED:
+            member.current = function
             return
         member.result, rollout = _READY, function["rollout"]
         is_complete = not (rollout and rollout["percent"] < 100) and not function.get("address_problem")
@@ -342,6 +404,7 @@ class Release:
                 "result": member.result,
                 "url": member.url,
                 **({"public_url": member.public_url} if member.public_url else {}),
+                "release": self._id if self._is_recorded else None,
                 "reply": member.reply or {},
             }
             for member in members
@@ -356,7 +419,7 @@ def _is_ready(function: FunctionJson, reply: ReplyJson) -> bool:
     return revision == function["revision"] and deployment_outcome(function, revision) is None
 
 
-def _has_changes(plan: ReplyJson) -> bool:
-    routing = plan.get("events", ())  # These lines describe other functions, not changes.
-    summary = [line for line in plan.get("summary", ()) if line["text"] not in routing]
-    return bool(summary or plan.get("changes") or plan.get("configuration"))
+def _has_open_change(function: FunctionJson | None) -> bool:
+    """Return whether a change waits for a replay test or an approval, which an older plan does not show."""
+    test = function and function.get("trial")
+    return bool(function and (function.get("parked") or (test and test["status"] in ("running", "waiting"))))

@@ -31,6 +31,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.applications import find_application
 from kn_lambda.project.function_names import name_from_folder
 from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
+from kn_lambda.project.unused_declarations import describe_unused_manifests
 from kn_lambda.terminal.event_data import read_data
 from kn_lambda.terminal.output import Output
 
@@ -59,6 +60,8 @@ def dev(args: Namespace, output: Output) -> int:
         raise CommandError(f"{args.folder} is not a folder", Exit.USAGE_ERROR, "init hello")
     args.stage = _select_stage(args)
     folders = [] if args.handler else find_application(root, [])
+    for warning in describe_unused_manifests(root, folders or [root]):
+        output.warn(warning)
     child_processes.exit_on_signals()
     with contextlib.closing(Ports()) as ports:
         if folders:

@@ -1,18 +1,19 @@
 """`releases` and `rollback --release`. The control plane derives the releases and the rollback targets."""
 
 from argparse import Namespace
+from collections.abc import Collection
 from typing import Final
 
 from automation.api_types.plans import ReplyJson
 from automation.api_types.releases import ReleaseChangeJson, ReleaseJson, ReleaseListJson
-from kn_lambda.api.client import Service, connect_service
+from kn_lambda.api.client import RECORD_ONLY, Service, connect_service
 from kn_lambda.api.targets import describe_target
 from kn_lambda.commands import changes
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import other_user_flag, send_change
 from kn_lambda.deployments.progress import Progress
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.project.function_names import require_tenant
+from kn_lambda.project.function_names import name_of, require_tenant
 from kn_lambda.terminal.flags import LATEST_RELEASE
 from kn_lambda.terminal.output import Output, sanitize, table
 from kn_lambda.terminal.prompts import confirm
@@ -38,7 +39,7 @@ def list_releases(args: Namespace, output: Output) -> None:
     """List the releases of the selected stage, newest first."""
     with connect_service(args) as service:
         tenant_id = require_tenant(service.settings)
-        releases = _fetch_releases(service, tenant_id)[: max(args.limit, 0)]
+        releases = fetch_releases(service, tenant_id)[: max(args.limit, 0)]
     rows = [
         (
             release["id"],
@@ -55,7 +56,8 @@ def list_releases(args: Namespace, output: Output) -> None:
         output.info(f"no releases found in {describe_target(tenant_id)}; to create one: kn-lambda deploy .")
 
 
-def _fetch_releases(service: Service, tenant_id: str) -> list[ReleaseJson]:
+def fetch_releases(service: Service, tenant_id: str) -> list[ReleaseJson]:
+    """Return the releases of a stage, newest first. Raises CommandError."""
     return service.get_as(ReleaseListJson, "/releases", third_party_id=tenant_id)["releases"]
 
 
@@ -80,7 +82,7 @@ def rollback(args: Namespace, output: Output) -> int:
         raise CommandError(f"specify either {argument} or --release, not both", Exit.USAGE_ERROR)
     rollout.deadline(args.timeout)  # Reject an invalid timeout before anything is sent.
     with connect_service(args) as service:
-        releases = _fetch_releases(service, require_tenant(service.settings))
+        releases = fetch_releases(service, require_tenant(service.settings))
         return _ReleaseRollback(_select_release(releases, args.release), args, service, output).run()
 
 
@@ -105,14 +107,20 @@ class _ReleaseRollback:
         }
         self._results: dict[str, str] = {}
         self._status = Exit.DONE
+        self._waiting: set[str] = set()
+        """The functions whose rollback is in progress or pending approval."""
 
     def run(self) -> int:
         """Show the plan, ask once, and roll back. Return the exit status of the first failure."""
         args, output, release = self._args, self._output, self._release
         output.info(sanitize(f"release {release['id']} {_format_commit(release)}".rstrip()))
         names = [name for name in self._changes if self._plan(name)]
-        self._warn_about_pending_plans()
-        if args.plan:
+        self._check_pending_plans(names)
+        if args.plan or self._status:
+            if not args.plan:
+                self._results |= dict.fromkeys(names, "not rolled back")
+                output.info("nothing was changed; fix the errors and run the command again")
+            self._print_remaining_commands(release, names if args.plan else ())
             return self._report()
         if names:
             self._print_plan()
@@ -125,7 +133,30 @@ class _ReleaseRollback:
             raise KeyboardInterrupt(
                 f"the rollback is incomplete\n  to complete it: kn-lambda rollback --release {release['id']}"
             ) from None
+        current = fetch_releases(self._service, release["third_party_id"])
+        for each in current:
+            if each["id"] == release["id"] and self._print_remaining_commands(each, ()):
+                self._status = Exit.FAILED
         return self._report()
+
+    def _print_remaining_commands(self, release: ReleaseJson, planned: Collection[str]) -> bool:
+        """Print the commands that finish the job. Return whether a function should have been restored."""
+        is_incomplete = False
+        for change in release["functions"]:
+            name, target = f"{release['third_party_id']}/{change['parser_id']}", change["previous_revision"]
+            # An older control plane does not say whether a later change has kept the release's code.
+            is_serving = change.get("serving", change["state"] in ("live", "superseded"))
+            if name in (*planned, *self._waiting) or not (is_serving or change["state"] == "pending"):
+                continue
+            if target is not None:
+                is_incomplete = True
+                self._output.warn(
+                    f"{name} still has the code of the release\n"
+                    f"  to roll it back, and discard any later change: kn-lambda rollback {name} {target}"
+                )
+            elif is_serving or self._service.find_function(name, RECORD_ONLY):
+                self._output.warn(f"{name} has no earlier revision\n  to remove it: kn-lambda delete {name}")
+        return is_incomplete
 
     def _plan(self, name: str) -> bool:
         """Record what will happen to a function, and return whether it is rolled back."""
@@ -133,6 +164,9 @@ class _ReleaseRollback:
         target = change["previous_revision"]
         if reason := _REASONS_TO_SKIP.get(change["state"]):
             self._results[name] = reason
+            if change["state"] == "rolled_back" and self._is_starting(name):
+                self._results[name] = "rolling back"
+                self._waiting.add(name)
             return False
         if target is None:
             self._results[name] = "not rolled back: it has no earlier revision; delete it to undo the release"
@@ -144,18 +178,31 @@ class _ReleaseRollback:
         widening = plan.get("widens_access") and f"this widens access: {plan['widens_access']}"
         approval = plan.get("gates") and f"this requires approval ({', '.join(plan['gates'])})"
         secrets = changes.describe_replaced_secrets(self._service.get_function(name), str(target))
-        self._results[name] = "; ".join(str(text) for text in (action, widening, secrets, approval) if text)
+        rebuild = plan["reply"]["status"] in ("started", "queued") and "its missing image is rebuilt first"
+        details = action, rebuild, widening, secrets, approval
+        self._results[name] = "; ".join(str(text) for text in details if text)
         return True
 
-    def _warn_about_pending_plans(self) -> None:
-        """A change belongs to its release only once it is approved, so a pending one may be part of this."""
-        tenant_id = self._release["third_party_id"]
+    def _check_pending_plans(self, planned: Collection[str]) -> None:
+        """Name the changes that stay pending. An older control plane does not list them as a release."""
+        release, tenant_id = self._release, self._release["third_party_id"]
+        may_be_hidden = self._args.release == LATEST_RELEASE and "serving" not in release["functions"][0]
         for plan in self._service.list_plans(third_party_id=tenant_id):
-            if plan["third_party_id"] == tenant_id and not plan["type"].endswith(".rollback"):
-                self._output.warn(
-                    f"a change of {tenant_id}/{plan['parser_id']} is pending approval\n  if it belongs to "
-                    f"this release: kn-lambda reject {plan['plan_id']}"
+            if plan["third_party_id"] != tenant_id or plan["type"].endswith(".rollback"):
+                continue
+            name, reject = name_of(plan), f"kn-lambda reject {plan['plan_id']}"
+            if (
+                may_be_hidden
+                and plan["type"].endswith(".update")
+                and plan["parked_at"] > release["deployed_at"]
+            ):
+                raise CommandError(
+                    f"a change of {name} is pending approval, and may be a later release\n"
+                    f"  to discard it: {reject}\n"
+                    f"  to undo the last deployed release: kn-lambda rollback --release {release['id']}"
                 )
+            if name not in planned:
+                self._output.warn(f"a change of {name} is pending approval\n  to discard it: {reject}")
 
     def _print_plan(self) -> None:
         """Print the plan even with --quiet, because it has the warnings that the question refers to."""
@@ -163,14 +210,12 @@ class _ReleaseRollback:
 
     def _submit(self, name: str) -> ReplyJson | None:
         """Send a function's rollback, and return the reply unless it was rejected or needs an approval."""
+        self._waiting.add(name)
         reply = self._send(name, self._args)
         if reply and reply["status"] == "parked":
             self._results[name], self._status = "pending approval", self._status or Exit.WAITS
             approve = f"kn-lambda approve {reply['plan_id']}{other_user_flag(self._service)}"
             self._output.info(f"the rollback of {name} is pending approval\n  as a different user: {approve}")
-            return None
-        if reply and not reply.keys() & {"revision", "build_id"}:  # A newer event has overtaken it.
-            self._fail(name, CommandError(reply["message"]))
             return None
         if reply:
             self._results[name] = "rolling back"
@@ -188,14 +233,13 @@ class _ReleaseRollback:
     def _wait(self, replies: dict[str, ReplyJson]) -> None:
         """Wait for these rollbacks, and for those of an interrupted run."""
         earlier = (name for name, change in self._changes.items() if change["state"] == "rolled_back")
-        awaited = {
-            name: ReplyJson(status="skipped", message="") for name in earlier if self._is_starting(name)
-        }
+        awaited = {name: ReplyJson(status="skipped", message="") for name in earlier if name in self._waiting}
         progress = Progress(self._service, awaited | replies, self._args)
         progress.show(self._output)
         for name in awaited | replies:
             try:
                 progress.wait(name, self._output)
+                self._waiting.discard(name)
                 self._results[name] = f"rolled back to revision {self._changes[name]['previous_revision']}"
             except CommandError as error:
                 self._fail(name, error)
@@ -207,7 +251,9 @@ class _ReleaseRollback:
         if isinstance(error, UnreachableError):
             raise error
         self._results[name] = "not ready yet" if error.status == Exit.LATE else "failed"
-        self._status = self._status or error.status
+        if error.status != Exit.LATE:
+            self._waiting.discard(name)
+        self._status = self._status or (Exit.FAILED if error.status == Exit.USAGE_ERROR else error.status)
         self._output.error(error, self._changes[name]["parser_id"])
 
     def _format_results(self, title: str) -> str:

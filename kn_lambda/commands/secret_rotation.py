@@ -10,7 +10,6 @@ from argparse import Namespace
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-from automation.functions.texts import secret_references
 from kn_lambda.api.client import Service, build_path
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
 from kn_lambda.commands.restart import request_restart, wait_for_restart
@@ -88,7 +87,9 @@ def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) 
     # An older control plane omits secret references from the function list, but includes them in a function's
     # details.
     details = service.find_function(owner.full_name) if owner.function else None
-    names = [owner.full_name] if details and references.intersection(secret_references(details)) else []
+    revisions = details["revisions"][:1] if details and details["phase"] != "deleted" else []
+    secrets = (entry for revision in revisions for entry in revision["configuration"].get("secrets", ()))
+    names = [owner.full_name for entry in secrets if f"{entry['secret']}/{entry['key']}" in references]
     names += (
         name_of(function)
         for function in all_functions(service)

@@ -6,16 +6,18 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import Any, Final
 
-from automation.api_types.plans import ReplyJson
+from automation.api_types.plans import Effect, ReplyJson
 from kn_lambda.api.client import Service, build_event
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER
-from kn_lambda.errors import Exit
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.function_labels import label_functions
 from kn_lambda.terminal.output import Output, sanitize
 
 COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
 """Display labels for plan lines, where they differ from the `about` value in JSON output."""
+_OVERTAKEN: Final = "a newer event ("
+"""In every release, only the message shows that an event was skipped because of its time."""
 _MIN_WIDTH: Final = 40
 """Minimum text width, even on a narrower terminal."""
 
@@ -31,7 +33,26 @@ def send_change(service: Service, kind: str, data: Any, args: Namespace, name: s
         dryrun=args.plan or None,
         planid=args.plan_id or None,
     )
-    return service.send(cloud_event).parse(ReplyJson)
+    reply = service.send(cloud_event).parse(ReplyJson)
+    outcome = reply.get("reply", reply)
+    if outcome["status"] == "skipped" and _OVERTAKEN in outcome["message"]:
+        hint = "run the command again; if that does not help, correct this machine's clock"
+        raise CommandError(f"nothing was changed: {outcome['message']}", hint=hint)
+    return reply
+
+
+def find_effect(plan: ReplyJson) -> Effect:
+    """Return what a planned event changes. For an older control plane, it is inferred from the plan."""
+    routing = plan.get("events", ())  # These lines describe other functions, not changes.
+    summary = [line for line in plan.get("summary", ()) if line["text"] not in routing]
+    return plan.get(
+        "effect", "function" if summary or plan.get("changes") or plan.get("configuration") else "none"
+    )
+
+
+def list_undone_upgrades(plan: ReplyJson) -> list[str]:
+    """Return a plan's warnings about the upgrades that a promotion undoes."""
+    return [sanitize(line["text"]) for line in plan.get("summary", ()) if line["about"] == "upgrade"]
 
 
 def notes_of(reply: ReplyJson) -> list[str]:
@@ -48,7 +69,7 @@ def print_reply(reply: ReplyJson, output: Output, names: list[str], service: Ser
         show_plan(reply, output)
         if gates := reply.get("gates"):
             output.info(f"this change requires approval ({', '.join(gates)})")
-        if reply["changes"] or reply.get("configuration"):
+        if find_effect(reply) == "function":
             output.info("  nothing was changed; to see every object and changed line of code: -o json")
             output.info(f"  to apply exactly this plan: --plan-id {reply['plan_id']}")
         if reply.get("can_be_tried") and all(line["about"] != "calls" for line in reply["summary"]):

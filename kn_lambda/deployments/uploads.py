@@ -184,7 +184,7 @@ def describe_overwrite(function: FunctionJson | None, args: Namespace, name: str
 
 
 def confirm_overwrite(warnings: Iterable[str], args: Namespace, output: Output) -> None:
-    """Print the results of `describe_overwrite`, and ask once on a terminal. Raises CommandError."""
+    """Warn of what a deployment overwrites, or ask once on a terminal. Raises CommandError."""
     if not (found := list(filter(None, warnings))):
         return
     will_deploy = "yes" in args and not args.plan  # The `plan` command has no --yes flag.
@@ -192,7 +192,8 @@ def confirm_overwrite(warnings: Iterable[str], args: Namespace, output: Output) 
         lines = [warning.partition("\n")[0] for warning in found]
         confirm("\n".join([*lines, f"overwrite {'them' if found[1:] else 'it'}"]), args, output)
     else:
-        output.info("\n".join(found))
+        for warning in found:
+            output.warn(warning)
 
 
 def _reject_plaintext_tokens(files: Mapping[str, Path]) -> None:

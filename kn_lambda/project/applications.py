@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from automation.specs.manifest import MANIFESTS
 from kn_lambda.errors import CommandError
-from kn_lambda.project.function_names import search_subfolders
+from kn_lambda.project.function_names import list_source_folders, name_from_metadata, search_subfolders
 from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
 
 if TYPE_CHECKING:
@@ -16,24 +16,29 @@ if TYPE_CHECKING:
 
 
 def find_application(
-    root: Path, unrecognized: list[Path], is_deployed: Callable[[], bool] = lambda: False
+    root: Path,
+    unrecognized: list[Path],
+    is_deployed: Callable[[], bool] = lambda: False,
+    has_members: Callable[[list[Path]], bool] = lambda folders: False,
 ) -> list[Path]:
     """Return the function folders of an application, or nothing if the path is one function.
 
     A project can have subfolders that look like functions, such as its routes or its examples. If its files
-    leave a doubt, `is_deployed` tells whether it already runs as one function. Projects without a function
-    are added to `unrecognized`. Raises CommandError.
+    leave a doubt, `is_deployed` tells whether it already runs as one function, and `has_members` whether it
+    runs as an application. Projects without a function are added to `unrecognized`. Raises CommandError.
     """
     if not root.is_dir():
         return []
     if _has_manifest(root):
         return [root] if list_declared_functions(root) else []
     projects: list[Path] = []
-    folders = [folder for folder in search_subfolders(root, projects) if folder != root]
-    if not folders or _is_one_project(root, folders):
+    folders = search_subfolders(root, projects)
+    if not folders or not all(map(_has_manifest, list_source_folders(root, folders))):
+        return []
+    if _is_one_project(root, folders) and not has_members(folders):
         return []
     # A function that is named like its application says nothing about the application's folder.
-    names = {name for folder in folders for name in _possible_names(folder)}
+    names = {name.rpartition("/")[2] for folder in folders for name in list_possible_names(folder)}
     if root.resolve().name not in names and is_deployed():
         return []
     unrecognized += projects
@@ -52,13 +57,13 @@ def _is_one_project(root: Path, folders: list[Path]) -> bool:
     except ParentFolderError:
         return False
     except CommandError:  # The file at fault may be in no function's folder.
-        return not is_declared
+        return not is_declared or bool(list_source_folders(root, folders))
     detection = try_detect(code)
-    if detection and find_start_command(code):
+    if detection and (find_start_command(code) or list_source_folders(root, folders)):
         return True
     if detection and not any((root / detection.entry).is_relative_to(folder) for folder in folders):
         return not (is_declared and _is_script(code, detection))
-    if len(folders) == 1:
+    if len(folders) == 1 and (detection or not is_declared):
         return not (list_declared_functions(folders[0]) or _has_protocol(folders[0]))
     return detection is not None and not is_declared
 
@@ -79,10 +84,12 @@ def _is_script(code: "Code", detection: "DetectedHandler") -> bool:
     return False
 
 
-def _possible_names(folder: Path) -> list[str]:
-    with contextlib.suppress(CommandError):  # Its deployment reports the error.
+def list_possible_names(folder: Path) -> list[str]:
+    """Return the names under which a folder would be deployed, with the tenant if function.yaml has one."""
+    with contextlib.suppress(CommandError, OSError):  # Its deployment reports the error.
         metadata = read_manifest(folder).get("metadata") or {}
-        return list_declared_functions(folder) or [str(metadata.get("name") or folder.name)]
+        entries = [{**metadata, "name": name} for name in list_declared_functions(folder)] or [metadata]
+        return [name_from_metadata(entry, folder) for entry in entries]
     return [folder.name]
 
 

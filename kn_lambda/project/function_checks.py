@@ -3,11 +3,12 @@
 import contextlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
 from automation.specs.manifest import MANIFESTS, Manifest, describe_ignored_keys
-from automation.specs.overrides import apply_override, select_keys
+from automation.specs.overrides import apply_override
 from automation.specs.variables import choose_secrets, expand_secrets, variables_of
 from components.stages import PRODUCTION
 from kn_lambda.errors import CommandError, Exit
@@ -136,7 +137,7 @@ def find_warnings(folder: Path, stage: str = "", function: str = "") -> list[str
     if manifest := load_manifest(folder, stage, function):
         warnings += describe_ignored_keys(manifest)
         warnings += _placeholders(manifest, "", manifest.document)
-        warnings += _stage_warnings(manifest) if manifest.overrides else ()
+        warnings += _stage_warnings(manifest) if manifest.overrides or manifest.functions else ()
     return warnings
 
 
@@ -145,17 +146,18 @@ def _stage_warnings(manifest: Manifest) -> Iterator[str]:
 
     Those problems do not stop a deployment, because the control plane may know newer fields.
     """
-    if key := suggest_key(manifest.overrides, manifest.stage):
-        yield manifest.describe_problem(
-            f"stages.{key}",
-            f"stages.{key} does not apply to the stage {manifest.stage}, which has no entry; if they are the "
-            "same stage, correct the entry's name or --stage",
-        )
-    for key, reason in find_unapplied_keys(manifest.overrides, manifest.stage):
-        yield manifest.describe_problem(f"stages.{key}", f"stages.{key} {reason}")
+    for section, entries in manifest.stage_sections.items():
+        if key := suggest_key(entries, manifest.stage):
+            yield manifest.describe_problem(
+                f"{section}.{key}",
+                f"{section}.{key} does not apply to the stage {manifest.stage}, which has no entry; if they "
+                "are the same stage, correct the entry's name or --stage",
+            )
+        for key, reason in find_unapplied_keys(entries, manifest.stage):
+            yield manifest.describe_problem(f"{section}.{key}", f"{section}.{key} {reason}")
     yield from _accidental_removals(manifest)
     reported = set(_validate(manifest))
-    for stage in dict.fromkeys([*manifest.overrides, PRODUCTION]):
+    for stage in dict.fromkeys(chain(*manifest.stage_sections.values(), [PRODUCTION])):
         for problem in _validate(manifest._replace(stage=stage)):
             if problem not in reported:
                 reported.add(problem)
@@ -163,22 +165,24 @@ def _stage_warnings(manifest: Manifest) -> Iterator[str]:
 
 
 def _accidental_removals(manifest: Manifest) -> Iterator[str]:
-    """Yield the overrides of the selected stage that remove settings without saying so."""
+    """Yield the overrides of the selected function and stage that remove settings without saying so."""
     spec = manifest.document.get("spec") or {}
-    for key in select_keys(manifest.overrides, manifest.stage):
-        path, override = f"stages.{key}", manifest.overrides[key] or {}
+    for path, override in manifest.applied_overrides.items():
+        scope = "function" if path == f"functions.{manifest.function}" else "stage"
         for field in manifest.blank_fields:
-            if field.startswith(f"{path}.") and not field.startswith(f"{path}.schedules["):
+            if field.startswith(f"{path}.") and not field.startswith(
+                (f"{path}.schedules[", f"{path}.stages")
+            ):
                 yield manifest.describe_problem(
                     field,
-                    f"{field} has no value, which removes the setting in this stage; delete the line to "
+                    f"{field} has no value, which removes the setting in this {scope}; delete the line to "
                     "inherit the setting, or write null to confirm",
                 )
         if dropped := find_dropped_secrets(spec, override):
             yield manifest.describe_problem(
                 f"{path}.secrets",
-                f"{path}.secrets replaces the inherited list, so this stage loses {', '.join(dropped)}; list "
-                f"what it needs, or confirm with env: {{{dropped[0]}: null}}",
+                f"{path}.secrets replaces the inherited list, so this {scope} loses {', '.join(dropped)}; "
+                f"list what it needs, or confirm with env: {{{dropped[0]}: null}}",
             )
         spec = apply_override(spec, override)
 

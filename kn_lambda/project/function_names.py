@@ -23,7 +23,17 @@ _DATA_PREFIXES: Final = ("{", "[", '"', "@", "-")
 """Prefixes that mark an argument as data. No function name starts with them."""
 _NUMERIC_ARGUMENTS: Final = ("data", "revision", "percent", "revisions")
 """Arguments that follow the name and can be a number."""
-_SKIPPED_FOLDERS: Final = ("node_modules", "vendor", "venv", "site-packages", "__pycache__", "test", "tests")
+DEPENDENCY_FOLDERS: Final = ("node_modules", "vendor", "venv", "site-packages", "__pycache__")
+_HANDLER_FILES: Final = (
+    "handler.py",
+    "lambda_function.py",
+    "app.py",
+    "handler.js",
+    "handler.mjs",
+    "handler.ts",
+)
+"""A folder with one of these is named if it is not a function, for example because it is a Python package."""
+_SKIPPED_FOLDERS: Final = (*DEPENDENCY_FOLDERS, "test", "tests")
 """Folders that are not searched for functions. Hidden folders are also skipped."""
 _SOURCE_FOLDERS: Final = ("src", "lib", "dist", "build")
 """A handler in one of these folders belongs to the parent project."""
@@ -248,11 +258,19 @@ def find_function_folders(folder: Path, unrecognized: list[Path]) -> list[Path]:
     """
     if not os.access(folder, os.R_OK | os.X_OK):
         return []
-    return [folder] if is_function(folder) else search_subfolders(folder, unrecognized)
+    if is_function(folder):
+        return [folder]
+    function_folders = search_subfolders(folder, unrecognized)
+    return [folder] if list_source_folders(folder, function_folders) else function_folders
+
+
+def list_source_folders(folder: Path, function_folders: list[Path]) -> list[Path]:
+    """Return those of the function folders that usually hold their parent's code, such as `src`."""
+    return [folder / name for name in _SOURCE_FOLDERS if folder / name in function_folders]
 
 
 def search_subfolders(folder: Path, unrecognized: list[Path]) -> list[Path]:
-    """Like `find_function_folders`, but ignore the folder's own files."""
+    """Like `find_function_folders`, but never return the folder itself."""
     from kn_lambda.project.function_folders import PROJECT_FILES
 
     subfolders = (child for child in sorted(folder.iterdir()) if child.is_dir() and not child.is_symlink())
@@ -260,10 +278,7 @@ def search_subfolders(folder: Path, unrecognized: list[Path]) -> list[Path]:
         child for child in subfolders if child.name[0] != "." and child.name not in _SKIPPED_FOLDERS
     )
     function_folders = [path for child in candidates for path in find_function_folders(child, unrecognized)]
-    if any(folder / name in function_folders for name in _SOURCE_FOLDERS):
-        return [folder]
-    if not function_folders and any(
-        (folder / name).exists() for names in PROJECT_FILES.values() for name in names
-    ):
+    markers = (name for names in (_HANDLER_FILES, *PROJECT_FILES.values()) for name in names)
+    if not function_folders and any((folder / name).exists() for name in markers):
         unrecognized.append(folder)
     return function_folders

@@ -58,6 +58,15 @@ def is_commit_missing(args: Namespace, commit: CommitJson) -> bool:
     return not _git_output(folder, "merge-base", id, "HEAD").startswith(id)
 
 
+def is_partial(folder: Path) -> bool:
+    """Return whether a sparse checkout or a missing submodule hides some of a folder's files."""
+    entries = [entry.partition("\t") for entry in _git_output(folder, "ls-files", "-zts").split("\0")]
+    return any(
+        status.startswith("S ") or (" 160000 " in status and not (folder / path / ".git").exists())
+        for status, _, path in entries
+    )
+
+
 def _git_for_paths(paths: Collection[Path], command: str, *options: str) -> str:
     """Run Git in the repository of the first path, and return its output, or "" on failure."""
     first = next(iter(paths))

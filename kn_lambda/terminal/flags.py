@@ -116,6 +116,7 @@ _MULTI_FOLDER_FLAGS = (
         "--changed",
         "deploy only the changed functions in and below the folders, and continue if one is invalid",
     ),
+    _switch("--prune", "afterwards, delete the functions that the application no longer declares"),
 )
 _KEY = _positional("key", "the name of the environment variable")
 _CLUSTER = (
@@ -173,7 +174,13 @@ _SPEC = (
         action="append",
         default=[],
     ),
-    _flag("--unset", "remove an environment variable", "KEY", action="append", default=[]),
+    _flag(
+        "--unset",
+        "remove an environment variable, or the override of a setting such as spec.schedules",
+        "KEY",
+        action="append",
+        default=[],
+    ),
     _flag("--min", "minimum number of instances; auto restores the default", "N", type=_count, default=None),
     _flag("--max", "maximum number of instances; auto restores the default", "N", type=_count, default=None),
     _flag("--canary", "roll out as a canary with these traffic percentages, such as 10,50", "PERCENTS"),

@@ -98,6 +98,8 @@ def _rewrite(hint: re.Match[str]) -> str:
     if full_name and full_name["stage"] and "stage" in accepted and "--stage" not in arguments:
         values["stage"] = full_name["stage"]
         arguments = arguments.replace(full_name[0], f"{full_name['tenant']}/")
+    if "--name" in arguments:
+        values = {name: value for name, value in values.items() if name not in ("changed", "prune")}
     words = {word.partition("=")[0] for word in arguments.split()}
     flags = (
         word

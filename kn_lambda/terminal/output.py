@@ -67,6 +67,10 @@ class Output:
             self.out.write(text.rstrip("\n") + "\n")
         self.out.flush()
 
+    def as_messages(self) -> "Output":
+        """Return an output that prints results as messages, for a part of a command with its own result."""
+        return _MessageOutput(quiet=self.quiet, colour=self.colour)
+
     def line(self, data: Any, text: str) -> None:
         """Print one item of a streamed result, as a line of text or JSON."""
         plain = self.format in (TABLE, NAME)
@@ -140,6 +144,11 @@ class Output:
             if is_future
             else time_texts.format_past_time(moment, now)
         )
+
+
+class _MessageOutput(Output):
+    def result(self, data: Any, text: str = "", names: Iterable[str] = ()) -> None:
+        self.info(text)
 
 
 def sanitize(text: object) -> str:

@@ -93,6 +93,8 @@ def read_env_file(name: str, warn: Warn) -> dict[str, str]:
         else:
             if re.match(r"""[^=]*=\s*[^\s"'][^\n]*\s#""", statement):
                 warn(f"{place}: the value of {key} ends before `#`; put it in quotes if that is no comment")
+            if re.match(r"[^=]*=\s*'[^']*\\\\", statement):
+                warn(f"{place}: `\\\\` in the value of {key} becomes one backslash; double it to keep both")
             try:
                 values[key] = _check(key, value.encode(), warn)
             except CommandError as error:

@@ -86,6 +86,8 @@ def format_similar_failures(run: RunJson) -> str:
 def next_command(run: RunDetailsJson) -> str:
     """Return the suggested next command for a run, or "" if no action is needed."""
     name = run["id"][:RUN_CHARACTERS]
+    if any(map(texts.is_blocked, run.get("waits_for") or ())):
+        return f"move {run['third_party_id']}/{run['parser_id']}"
     callbacks = [wait for wait in run.get("waits_for") or () if wait["type"] == "callback"]
     if callbacks:
         return (
@@ -123,6 +125,8 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
             f"waiting for {sanitize(run_texts.describe_wait(wait))}; started "
             f"{_time_phrase(wait['began_at'], output)}{until}"
         )
+        if texts.is_blocked(wait):
+            yield f"  {texts.BLOCKED_RUN_ADVICE}"
         if wait["question"]:
             yield f"  question: {sanitize(wait['question'])}"
     if obstacle := run.get("obstacle"):
