@@ -82,6 +82,7 @@ TABLE = {
     "functionPrometheusUri": ("", "http://prometheus.monitoring.svc:9090"),
     "functionClientAddressHeader": ("", "X-Real-IP"),
     "functionLongHosts": ("", "keep"),
+    "functionOwnershipCheck": (False, "true"),
     "functionLoopDetection": (False, "true"),
     "functionPublicInstances": ("", "20,acme=200"),
     "functionRolloutFailurePercent": (None, "5"),

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from automation.errors import PlanOutdated, PlatformError
 from components import stages
-from tests.lifecycle import properties
+from tests.lifecycle import applications, properties
 from tests.lifecycle.commands import ENVIRONMENT_COMMANDS, Command
 from tests.lifecycle.events import FUNCTIONS
 from tests.lifecycle.model import CLOSED, Model, access_of
@@ -37,16 +37,15 @@ def play(
 ):
     """Run up to `length` commands of a sequence. Those that make no sense at their turn are skipped."""
     played = []
-    with Scheduler(0) as scheduler, collect_logged_errors() as errors:
-        checker = Checker(scheduler, dry_runs, create_world)
+    with collect_logged_errors() as errors:
         try:
-            for command in sequence:
-                if len(played) != length and checker.allows(command):
-                    played.append(command)
-                    checker.run(command)
-                    after_command(command, checker.world)
-            if played and played[-1].has("--no-wait"):
-                checker.settle()
+            if sequence and sequence[0].name == applications.FIRST_COMMAND:
+                applications.run(sequence, length, played)
+            else:
+                with Scheduler(0) as scheduler:
+                    Checker(scheduler, dry_runs, create_world).run_all(
+                        sequence, length, played, after_command
+                    )
             expect("background tasks succeed", errors, [])
         except Violation as violation:
             return Result(played, violation)
@@ -84,6 +83,15 @@ class Checker:
             if not self.model.allows_promotion(command):
                 return False
         return self.model.function(command.target).allows(command)
+
+    def run_all(self, sequence, length, played, after_command):
+        for command in sequence:
+            if len(played) != length and self.allows(command):
+                played.append(command)
+                self.run(command)
+                after_command(command, self.world)
+        if played and played[-1].has("--no-wait"):
+            self.settle()
 
     def run(self, command):
         if command.name in ("traffic", "wait"):

@@ -72,6 +72,12 @@ _FEATURES = (
     ("@other", "quota instances=20", "--max=15", "--try", "--B=1"),
     ("@other", "@staging", "quota functions=2", "delete", "restore"),
 )
+_OPENINGS = (
+    "deploy v1; deploy v2 --canary; deploy v3 --release",
+    "deploy v1; deploy v2 @staging; deploy v3 --no-wait; deploy v2 --from-stage",
+    "deploy v1; deploy v2 --release; deploy v3 --no-wait",
+)
+"""Changes that overlap in a release or a promotion. Random commands seldom reach these states."""
 
 
 class Generator:
@@ -126,5 +132,10 @@ class Generator:
 
 def generate(seed, without=()):
     """Return a seed's sequence. It is longer than LENGTH, because some commands will be skipped."""
-    generator = Generator(random.Random(seed), without)
-    return [*generator.first_commands(), *(generator.next_command() for _ in range(6 * LENGTH))]
+    rng = random.Random(seed)
+    has_opening = seed % 10 == 7 and not without
+    generator = Generator(
+        rng, without, always=("--release", "rollback --release", "rollback") if has_opening else ()
+    )
+    first = parse(rng.choice(_OPENINGS)) if has_opening else generator.first_commands()
+    return [*first, *(generator.next_command() for _ in range(6 * LENGTH))]

@@ -119,7 +119,7 @@ class Revision:
     """The number under which it was first deployed."""
     has_worked: bool = False
     is_abandoned: bool = False
-    is_automatic: bool = False
+    is_rollback: bool = False
     was_withdrawn: bool = False
     """Whether a user has closed its address, and has not admitted its callers again."""
     is_release: bool = False
@@ -434,7 +434,7 @@ class Function:
         if self.stable:
             self._abandon_for(self.stable)
         self._note_access(spec)
-        self.history.append(Revision(spec, place or len(self.history) + 1))
+        self.history.append(Revision(spec, place or len(self.history) + 1, is_rollback=bool(place)))
         self.steps, self.is_starting, self._is_timed = steps, True, "rollout" in spec.settings
         self._is_withdrawn, self._watched_against = False, None
 
@@ -446,11 +446,8 @@ class Function:
     def _abandon_for(self, target):
         """rollouts.md: a deployment that gives way to an earlier one is abandoned."""
         if target.place < self.newest.place:
-            self._abandon_newest()
-
-    def _abandon_newest(self):
-        for revision in self.history:
-            revision.is_abandoned |= revision.place == self.newest.place
+            for revision in self.history:
+                revision.is_abandoned |= revision.place == self.newest.place
 
     def _abort(self, target):
         """public-functions.md: an automatic rollback never widens access.
@@ -464,16 +461,15 @@ class Function:
         spec = target.spec.limited_to(access) if failed.has_worked or access == CLOSED else target.spec
         if self.stable is failed and not CLOSED < spec.access < target.spec.access:
             self.stable = target  # it has the traffic until the restored revision is ready
-        self._abandon_newest()
+        self._abandon_for(target)
         self._start(spec, place=target.place)
-        self.newest.is_automatic = True
 
     def _route(self):
-        """rollouts.md: a revision that gets all traffic is watched, unless an automatic rollback made it."""
+        """rollouts.md: a revision that gets all traffic is watched, unless a rollback made it."""
         if self.steps:
             return
         previous, self.stable = self.stable, self.newest
-        if previous and previous.place != self.newest.place and not self.newest.is_automatic:
+        if previous and previous.place != self.newest.place and not self.newest.is_rollback:
             self._watched_against = previous
 
 

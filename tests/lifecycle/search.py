@@ -2,6 +2,7 @@
 
 import re
 
+from tests.lifecycle import applications
 from tests.lifecycle.checker import play
 from tests.lifecycle.commands import OPTION_PREFIXES, Command, show
 from tests.lifecycle.generator import LENGTH, generate
@@ -11,6 +12,8 @@ _PLAIN_CODE = ("v1", "v2", "v3")
 
 def play_seed(seed, without=()):
     """Dry runs take a quarter of the time and have no effect on the rest, so only some seeds have them."""
+    if seed % 5 == 4 and not without:
+        return play(applications.generate(seed), LENGTH)
     return play(generate(seed, without), LENGTH, dry_runs=seed % 4 == 0)
 
 

@@ -67,8 +67,23 @@ SEQUENCES = {
     "the suggested rollback is the default one": ("deploy v1; deploy v2; restart; deploy v2 file:cron=1",),
     "a deployment is watched for errors until its watch ends": (
         "deploy v1; deploy errors; restart; traffic",
-        "deploy errors; deploy v2; rollback; traffic",
         "deploy v1; deploy errors; wait; traffic",
+    ),
+    "a user's rollback stands": (
+        "deploy errors; deploy v2; rollback; traffic",
+        "deploy errors; deploy v2; rollback --no-wait; restart; traffic",
+        "application; release file:api=v2; undo; outage",
+    ),
+    "exit code 0 means that the requested state holds": (
+        "application; release file:api=v2 --try --no-wait; step --no-wait; revert",
+        "application --gate; release file:api=v2; revert",
+        "application; release file:api=v2 --canary=10; release",
+        "application; release file:api=v2 file:mail=v2; debug @api; undo",
+        "application --gate; release file:mail=v2; release file:api=v3; undo; undo",
+        "application --gate; release file:api=v2; debug @api; approve; undo",
+        "application; release file:secret=0; revoke; undo",
+        "application; run; release file:secret=0; revoke",
+        "application; release file:mail=crash --no-wait; step --no-wait; rotate",
     ),
     # Instances
     "a restart replaces all instances": (

@@ -17,8 +17,10 @@ from automation.functions.automatic_rollback import FAILURE_GRACE
 from automation.functions.description import describe
 from automation.functions.releases import list_releases
 from automation.rollouts.rollout_watcher import InvocationCounts, RolloutWatcher
+from automation.secrets.function_secrets import secret_name_of
 from components.manifests.function import ROLLOUT
 from components.settings.tenants import TenantSettings
+from tests.automation.memory_stores import MemorySecretStorage
 from tests.lifecycle.events import FUNCTIONS, WAIT_SECONDS, create_build_result, create_event
 from tests.lifecycle.model import has
 from tests.lifecycle.properties import Violation
@@ -49,6 +51,7 @@ class World(Backends):
         self.routes = defaultdict(list)
         """Each Route of a function since the checker last removed them."""
         self._controllers, self._ids, self._process = {}, itertools.count(1), None
+        self._secrets = MemorySecretStorage()
         self.update_environment(environment)
 
     def update_environment(self, environment):
@@ -58,6 +61,7 @@ class World(Backends):
         self.settings = _create_settings(environment)
         self._process = self.network.background = Process(self.scheduler, "control plane")
         self._deps = deps = self.connect(self._process)
+        deps.secret_storage = self._secrets
         deps.outbox = None  # Sending events doubles the writes. The fault simulation covers it.
         self._automation = Automation(deps)
         observe = self._automation.process_observation
@@ -70,6 +74,8 @@ class World(Backends):
             knative = Knative(self.outside, FUNCTIONS[target], self.cluster) if target else self.knative
             knative.starts_revisions, knative.on_change = False, lambda: self._log_route(target)
             self._controllers[target] = knative
+            secret = secret_name_of(FUNCTIONS[target])
+            self._secrets.update(secret, lambda _: {"SECRET": b"1", "TOKEN": b"1"}, dry_run=False)
         return self._controllers[target]
 
     def _log_route(self, target):

@@ -237,12 +237,36 @@ async def test_rollback_undoes_what_it_can_and_names_the_rest(world, app):
 
     assert "use --yes" in (await world.kn("rollback --release", Exit.USAGE_ERROR)).err
     plan = (await world.kn("rollback --release --dry-run")).out
-    await world.kn("rollback --release --yes --no-wait")
+    err = (await world.kn("rollback --release --yes --no-wait", Exit.FAILED)).err
 
+    assert err == containing("kn-lambda rollback --no-wait --yes acme/later 1…kn-lambda delete acme/new")
     assert plan == containing("later…has changed since…new…no earlier revision…one…2 → 1…two…2 → 1")
     rolled_back = {"later": "superseded", "new": "live", "one": "rolled_back", "two": "rolled_back"}
     assert (await world.list_states())[0] == rolled_back
     assert not world.state("acme/two").configuration.on
+    await world.kn("rollback --no-wait --yes acme/later 1")
+    world.settle()
+    await world.kn("rollback --release --yes")
+
+
+async def test_rollback_succeeds_beside_a_function_with_newer_code(world, app):
+    await release_second_version(world, app)
+    write_files(app, {"one/handler.py": handler(11)})
+    await world.kn("deploy one --no-wait")
+    world.settle()
+
+    await world.kn("rollback --release --yes --no-wait")
+
+    assert (await world.list_states())[0] == {"one": "superseded", "two": "rolled_back"}
+
+
+async def test_image_that_cannot_be_rebuilt_stops_the_whole_rollback(world, app):
+    await release_second_version(world, app)
+    world.destination.gone.add(world.state("acme/one").find_deployment(1).image)
+    world.store.objects.clear()
+
+    assert "its image is missing" in (await world.kn("rollback --release --yes", Exit.FAILED)).err
+    assert (await world.list_states())[0] == {"one": "live", "two": "live"}
 
 
 async def test_interrupted_rollback_is_completed_by_running_it_again(world, app, monkeypatch):
@@ -407,7 +431,8 @@ async def test_gates_and_canaries_apply_to_a_promotion(start, app):
 
     one, two = world.state("acme/one"), world.state("acme/two")
     assert (one.deployment.number, bool(one.pending_approval), two.rollout.canary_steps) == (1, True, (10,))
-    assert "one is pending approval" in (await world.kn("rollback --release --dry-run")).err
+    await world.kn("rollback --release --yes --no-wait")
+    assert (await world.list_states())[0] == {"one": "cancelled", "two": "rolled_back"}
 
 
 async def test_scan_policy_applies_to_a_promotion(start):

@@ -169,15 +169,23 @@ async def test_skips_with_the_reason(files, reason, world, write):
     )
 
 
-async def test_promoted_and_prebuilt_images_are_skipped_and_stages_are_separate(world):
+async def test_promoted_image_is_upgraded_and_a_prebuilt_one_is_skipped(world):
     await world.deploy_old(f"--runtime {OLD} --stage staging --ttl 1h")
-    await world.deploy_all("--from-stage staging")
+    await world.deploy_old("--from-stage staging")
     await world.kn(f"deploy two --image {world.parts.settings.registry}/other:1 --no-wait")
     world.settle()
 
     report = await world.upgrade()
 
-    assert report["one"]["reason"] == containing("promoted from stage staging")
+    assert (results(report)["one"], world.runtime(), world.runtime("acme..staging/one")) == (
+        "upgraded",
+        NEW,
+        OLD,
+    )
+    warning = containing(
+        f"warning: this promotion undoes the upgrade…{OLD} instead of {NEW}…being rolled out"
+    )
+    assert (await world.kn("deploy one --from-stage staging --no-wait")).err == warning
     assert report["two"]["reason"] == containing("prebuilt image")
     expiry = world.parts.stage_expiries.read("acme..staging")
     assert results(await world.upgrade(f"--to {NEW} --stage staging")) == {
