@@ -2,7 +2,7 @@
 
 - Changing a function: `events` parses the event, whose JSON schemas are in `schemas`. `updates` processes it,
   `functions` decides, `plans` applies the approval gates, and `function_stacks` applies the objects.
-  `specs` reads function.yaml.
+  `specs` reads function.yaml, and `spec_resolution` completes a deployment that only names what it needs.
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
 - Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.

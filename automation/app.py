@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, cast
 
+from automation import spec_resolution
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.api_types.functions import FunctionJson
 from automation.background.drift_checker import DriftChecker
@@ -338,26 +339,28 @@ class Automation:
             return await self._invocations.handle(event)
         event = event_admission.check_spec(event, self.deps.settings)
         self.periodic_tasks.start()
-        chain = self.custom_events.preview_routing(event) if isinstance(event, FunctionDeploy) else []
         reply = await self.event_queues.submit(event)
-        if chain:
-            chain_lines = [SummaryLine(about="events", text=text).as_json() for text in chain]
-            summary = [*cast(list[object], reply.fields.get("summary", [])), *chain_lines]
-            reply = replace(reply, fields={**reply.fields, "events": chain, "summary": summary})
         if not event.meta.dry_run:
             await self._follow_up(event, reply)
         return reply
 
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
+        event, spec_notes = spec_resolution.resolve(event, self.deps)
+        chain = self.custom_events.preview_routing(event) if isinstance(event, FunctionDeploy) else []
         try:
             with (
                 event_admission.admit_to_stage(event, self.deps) as (admitted, notes),
                 self.backlogs.purge_deleted(admitted),
             ):
-                return event_processor.process_event(admitted, superseded, self.deps).with_notes(notes)
+                reply = event_processor.process_event(admitted, superseded, self.deps)
         finally:
             self._invocation_states.invalidate(event.function)
+        if chain:
+            chain_lines = [SummaryLine(about="events", text=text).as_json() for text in chain]
+            summary = [*cast(list[object], reply.fields.get("summary", [])), *chain_lines]
+            reply = replace(reply, fields={**reply.fields, "events": chain, "summary": summary})
+        return reply.with_notes([*spec_notes, *notes])
 
     def process_observation(self, function: FunctionId, observation: Observation, version: str = "") -> bool:
         """Apply an observation. See `event_processor.process_observation`."""

@@ -480,21 +480,15 @@ paths:
       - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: 'Maximum time to wait for a change, in seconds.'}}
       - {name: cold_starts, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false', description: Whether to include `cold_starts`. The ETag ignores it.}}
       - {name: live_status, in: query, schema: {type: string, enum: ['true', 'false'], default: 'true', description: 'Whether `status` covers failed invocations, pending callbacks, the backlog and the Triggers. Without them, the request is faster.'}}
+      - {name: deployment, in: query, schema: {type: string, minLength: 1, description: 'The ID of an event that has deployed the function. The response then has `deployment`, and `wait` waits while that is in progress.'}}
       - {name: If-None-Match, in: header, schema: {type: string}}
     post:
       operationId: callFunction
-      summary: Invoke a function from another function of the same tenant
-      responses:
-        '200': {description: The function's response., content: {application/json: {}}}
-        '400': *bad_request
-        '403': *forbidden
-        '404': *not_found
-        '409': *conflict
-        '429': *too_many
-        '500': *failure
-        '503': *unavailable
-        '504': {description: The function timed out., content: {application/json: {}}}
-      requestBody: {content: {application/json: {}}, description: The payload that the function receives as its event.}
+      summary: Invoke a function and wait for its response
+      description: Needs a token with the `deploy` permission. On port 8081, a function of the same tenant needs no token.
+      responses: *event_responses
+      security: [{token: []}]
+      requestBody: {content: {application/json: {schema: {}}}, description: The payload that the function receives as its event.}
     parameters: &function
     - &third_party_in_path
       name: third_party_id
@@ -1676,6 +1670,7 @@ components:
         phase: {type: string}
         desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         deleted_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        deployment: {$ref: '#/components/schemas/Deployment'}
         deleted_revision: {anyOf: [{type: integer}, {type: 'null'}], description: 'For a deleted function, the revision to roll back to in order to restore it.'}
         status: {$ref: '#/components/schemas/Status'}
         build: {anyOf: [{$ref: '#/components/schemas/LatestBuild'}, {type: 'null'}]}
@@ -1735,6 +1730,14 @@ components:
         managed_by: {anyOf: [{type: string}, {type: 'null'}], description: 'The tool that declares the function, such as `pulumi`.'}
         events: {type: array, items: {$ref: '#/components/schemas/HandledEvent'}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
+    Deployment:
+      type: object
+      description: The outcome of the deployment that the parameter `deployment` names.
+      properties:
+        id: {type: string, description: The ID of its event.}
+        state: {type: string, enum: [in_progress, ready, failed, blocked, superseded], description: '`blocked` means that it needs an approval, or has not passed its replay test.'}
+        message: {type: string, description: 'The outcome and its cause, for the author of the code.'}
+      required: [id, state, message]
     Configuration: {type: object, description: The settings that a function sets explicitly. The environment's defaults apply to all others.}
     LatestBuild:
       type: object

@@ -165,6 +165,7 @@ CONTROL_PLANE_ROUTES: Final = (
         scope=TenantScope.IGNORED,
         ports=(*_DEFAULT_PORTS, Port.FUNCTIONS),
     ),
+    *_routes(DEPLOY, "POST /functions/{third_party_id}/{parser_id}", scope=TenantScope.EVENT),
     *_routes(
         SAME_TENANT,
         "POST /functions/{third_party_id}/{parser_id}",

@@ -112,6 +112,14 @@ class AddressProblemJson(TypedDict):
     overdue: bool
 
 
+class DeploymentJson(TypedDict):
+    """The outcome of the deployment that one event has requested."""
+
+    id: str
+    state: str
+    message: str
+
+
 class ObservationsJson(TypedDict, total=False):
     """The keys of a description that are not in the function's record."""
 
@@ -120,6 +128,7 @@ class ObservationsJson(TypedDict, total=False):
     address_problem: AddressProblemJson | None
     ended: ProcessExitJson
     cold_starts: ColdStartsJson
+    deployment: DeploymentJson
     status: StatusJson
 
 

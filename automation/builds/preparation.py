@@ -48,6 +48,7 @@ from automation.source.manifest_files import InvalidManifest
 from automation.source.protocols import Proxy
 from automation.source.start_commands import apply_command
 from automation.source.unpinned_dependencies import find_unpinned_manifest
+from automation.specs.manifest import MANIFESTS
 from components import naming
 
 _MAX_SHOWN_CHARACTERS: Final = 200
@@ -62,6 +63,8 @@ class PreparedContext:
 
     build: PreparedBuild
     archive: IO[bytes]
+    notes: tuple[str, ...] = ()
+    """Notes for the reply, even if nothing is built."""
 
     def close(self) -> None:
         """Close the archive."""
@@ -76,24 +79,8 @@ def prepare(
     destination: ImageRegistry = NULL_REGISTRY,
 ) -> PreparedContext:
     """Read the code and create its build context without storing anything. Raises PlatformError."""
-    event, limits, repeated = request.event, settings.source_limits, request.repeated
-    inline_code = event.code if isinstance(event, FunctionDeploy) else None
-    locations = source_locations(event, settings)
-    if repeated:
-        source, files = locations[-1], _read_context(event.function, repeated, store, settings)
-    elif inline_code is not None:
-        source, files = locations[-1], in_memory(inline_code)
-    else:
-        source, files = find_code(locations, store)
-    with (
-        archives.open_source(files, limits, request.handler or "") as unpacked,
-        contextlib.ExitStack() as cleanup,
-    ):
-        all_files = (
-            build_context.source_files(unpacked, repeated.handler)
-            if repeated
-            else name_entry_file(unpacked, event.language)
-        )
+    event, limits = request.event, settings.source_limits
+    with open_code(request, store, settings) as (source, all_files), contextlib.ExitStack() as cleanup:
         all_files, (detected, is_kept) = _detect(all_files, request, limits)
         folder = monorepos.function_folder(all_files)
         code = monorepos.files_under(all_files, folder)
@@ -130,7 +117,8 @@ def prepare(
                 *_warnings(code, detected, requested, tools.runtime),
                 *web_builds.notes(code, detected.web),
             ]
-        location = "" if repeated or inline_code is not None else f"s3://{source.bucket}/{source.key}"
+        is_inline = isinstance(event, FunctionDeploy) and event.code is not None
+        location = "" if request.repeated or is_inline else f"s3://{source.bucket}/{source.key}"
         build = _describe_build(resolved_event, context, settings, destination, location)
         cleanup.pop_all()
     build = replace(
@@ -147,7 +135,43 @@ def prepare(
         serves=languages.describe_served(code, detected, folder),
         detection_version=None if is_kept else DETECTION_VERSION,
     )
-    return PreparedContext(build, context.archive)
+    return PreparedContext(build, context.archive, _report_unused_manifest(event, code))
+
+
+@contextlib.contextmanager
+def open_code(
+    request: CodeRequest, store: SourceStore, settings: AutomationSettings
+) -> Iterator[tuple[ObjectLocation, Code]]:
+    """Provide the location of an event's code, and its files. Raises PlatformError."""
+    event, repeated = request.event, request.repeated
+    locations = source_locations(event, settings)
+    if repeated:
+        source, files = (
+            locations[-1],
+            _read_context(request.owner or event.function, repeated, store, settings),
+        )
+    elif isinstance(event, FunctionDeploy) and event.code is not None:
+        source, files = locations[-1], in_memory(event.code)
+    else:
+        source, files = find_code(locations, store)
+    with archives.open_source(files, settings.source_limits, request.handler or "") as unpacked:
+        if repeated:
+            yield source, build_context.source_files(unpacked, repeated.handler)
+        else:
+            yield source, name_entry_file(unpacked, event.language)
+
+
+def _report_unused_manifest(event: BuildRequest, code: Code) -> tuple[str, ...]:
+    """Return a note on a function.yaml that nothing has read. The CLI and Pulumi read it themselves."""
+    if isinstance(event, FunctionDeploy):
+        is_known = bool(event.manifest_overrides or event.layers or event.managed_by or event.upgrade)
+    else:
+        is_known = event.retry
+    return tuple(
+        f"the settings in {name} were not applied; to apply them, deploy with spec.source.useFunctionYaml"
+        for name in MANIFESTS
+        if name in code and not is_known
+    )
 
 
 def _detect(files: Code, request: CodeRequest, limits: SourceLimits) -> tuple[Code, Detection]:

@@ -313,6 +313,8 @@ class Configuration:
         The variables in INPUT_FORMATS are retained unless the other one sets them.
         """
         overrides = {name: getattr(other, name) for name in names}
+        if "secrets" in names and "env" not in names:
+            overrides["env"] = tuple(item for item in self.env if item[0] not in other.variables)
         result = other if names == ALL_FIELDS else replace(self, **overrides)
         if self.default_concurrency:
             result = replace(result, default_concurrency=self.default_concurrency)

@@ -37,6 +37,7 @@ _SECTIONS: Final = list_names(
     "",
     *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
     *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),
+    "secrets",
 )
 _FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
     **{name: (name,) for name in _SECTIONS if name in ALL_FIELDS},
@@ -160,7 +161,10 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         application=_parse_application(section(fields, "application")) if fields.has("application") else None,
         managed_by=fields.text("managed_by", syntax=function_ids.NAME) or "",
         ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
+        manifest_overrides=fields.data if source.flag("use_function_yaml") else None,
     )
+    if layers and event.manifest_overrides:
+        fields.add_problem("layers", "cannot be combined with spec.source.useFunctionYaml; remove one")
     if event.promoted_from and event.force:
         fields.add_problem("spec.build.force", "a promotion builds nothing; remove this setting")
     if event.promoted_from and event.function.in_stage(event.promoted_from.stage) == event.function:

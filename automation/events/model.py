@@ -231,9 +231,10 @@ class StageRevision:
     stage: str
     """The name of the stage, also for production."""
     revision: int
+    """In an event, 0 selects the newest revision that has worked."""
 
     def __str__(self) -> str:
-        return f"revision {self.revision} of stage {self.stage}"
+        return f"revision {self.revision} of stage {self.stage}" if self.revision else f"stage {self.stage}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -434,7 +435,7 @@ class FunctionDeploy:
     source_endpoint: str = ""
     """S3 endpoint of the bucket as provided by the sender. Empty if not provided."""
     promoted_from: StageRevision | None = None
-    """The revision whose image is deployed instead of a build. The event's code must be that revision's."""
+    """The revision whose image is deployed instead of a build. Any code must be that revision's."""
     upgrade: Upgrade | None = None
     """Set if the source is the function's own running revision."""
     has_source: bool = True
@@ -470,6 +471,13 @@ class FunctionDeploy:
     """Time after which the function's stage is deleted. None leaves the stage as it is."""
     is_preview: bool | None = None
     """The value for `Spec.is_preview`. Senders cannot set it."""
+    manifest_overrides: Mapping[str, Any] | None = None
+    """The event's data, if it asks for the function.yaml in its code. Its `spec` overrides that file."""
+
+    @property
+    def promotes_stored_code(self) -> bool:
+        """Whether it is a promotion that has no code of its own to compare."""
+        return bool(self.promoted_from) and self.code is None and not self.source_prefix
 
 
 @dataclass(frozen=True, kw_only=True)

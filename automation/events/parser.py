@@ -35,6 +35,7 @@ from automation.events.model import (
     CustomEvent,
     Event,
     EventMeta,
+    FunctionDeploy,
 )
 from automation.events.response_events import _notice_rule
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
@@ -80,6 +81,16 @@ def parse(
     if problems:
         raise validation_error(problems)
     return event
+
+
+def parse_deployment(event: FunctionDeploy, data: Mapping[str, Any]) -> FunctionDeploy:
+    """Parse other data for the envelope and the function of a deployment. Raises InvalidEvent."""
+    fields = Fields(data, [])
+    parsed = _RULES[event.meta.type].build(ParseContext(event.meta, event.function, fields, ""))
+    if fields.problems:
+        raise validation_error(fields.problems)
+    assert isinstance(parsed, FunctionDeploy)
+    return parsed
 
 
 def _explain_rejected_type(event_type: str) -> str:

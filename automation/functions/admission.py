@@ -145,7 +145,7 @@ def foreign_secret_problems(variables: Iterable[SecretVariable], tenant: str) ->
         f"spec.env.{variable.name}: Secret {variable.secret!r} is not allowed; allowed: Secrets of tenant "
         f"{tenant}, whose names start with {prefix}"
         for variable in variables
-        if not variable.secret.startswith(prefix)
+        if variable.secret and not variable.secret.startswith(prefix)
     ]
 
 

@@ -71,7 +71,7 @@ def code_request(transition: Transition) -> CodeRequest | None:
         resets_runtime=setting_layers.RUNTIME in applied.gone,
     )
     if request.promotion:  # The code is read as the source stage has read it.
-        promoted = request.promotion.deployment
+        code, promoted = code.promoting(request.promotion), request.promotion.deployment
         return replace(code, running=promoted.handler, kept=promoted, base=promoted, resets_runtime=False)
     if isinstance(event, FunctionDeploy) and event.upgrade:
         return replace(code, repeated=state.deployment)

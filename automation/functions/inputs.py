@@ -1,7 +1,8 @@
 """The inputs of the state machine: events with their server-side data, and observations."""
 
 import datetime
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Self
 
 from automation.events.configuration import (
     AT_ONCE,
@@ -10,7 +11,9 @@ from automation.events.configuration import (
 from automation.events.model import (
     BuildRequest,
     EventMeta,
+    FunctionDeploy,
     FunctionEvent,
+    FunctionId,
 )
 from automation.events.scan_policy import ALLOW_ALL, Finding
 from automation.functions.build_queue import BuildQueue
@@ -44,6 +47,14 @@ class CodeRequest:
     """Whether the project's files select the version even if they have not changed."""
     repeated: Build | Deployment | None = None
     """The build or revision whose context holds the code. None if the event contains or locates the code."""
+    owner: FunctionId | None = None
+    """The function that `repeated` belongs to, if that is not the event's."""
+
+    def promoting(self, promotion: "Promotion | None") -> Self:
+        """Return a request for the code of the promoted revision, if the event has none of its own."""
+        if promotion and isinstance(self.event, FunctionDeploy) and self.event.promotes_stored_code:
+            return replace(self, repeated=promotion.deployment, owner=promotion.source.function)
+        return self
 
 
 @dataclass(frozen=True, kw_only=True)

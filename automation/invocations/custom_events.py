@@ -137,7 +137,7 @@ class CustomEventRouter:
     def preview_routing(self, event: FunctionDeploy) -> list[str]:
         """Describe, for a plan, which functions subscribe to the events that a function gets and publishes.
 
-        For a deployment that changes `spec.on`, describe only the events that it gets.
+        For a deployment that changes `spec.on`, describe only the events that it gets. Thread-safe.
         Raises InvalidEvent if the functions would form a cycle that none of them allows.
         """
         subscriptions, configuration = dict(self._subscribers.subscriptions), event.configuration

@@ -266,7 +266,7 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
             return _kind_of(("spec", *rest))
         case ("spec", "jobs", "resources" | "nodeSelector" | "node_selector", *_):
             return _Kind.TEXT
-        case ("spec", "source", *_, "revision" | "number"):
+        case ("spec", "source", *_, "revision" | "number" | "useFunctionYaml"):
             return _Kind.SETTING
         case ("spec", section, *_) if section in _NUMERIC_SECTIONS:
             return _Kind.SETTING

@@ -25,17 +25,6 @@ _SYNONYMS: Final = {
     "variables": "env",
 }
 """The fields under `spec` for the names that other platforms use."""
-SECRETS_SCHEMA: Final = {
-    "type": "array",
-    "description": (
-        "Names of environment variables whose values the command `secret set` has stored. The function's own "
-        "value takes precedence over the shared one. The CLI converts the names to references in `env`, so "
-        "a deployment event does not have this field."
-    ),
-    "items": {"type": "string", "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"},
-    "uniqueItems": True,
-    "examples": [["WEBHOOK_KEY"]],
-}
 _COMPLETENESS_KEYWORDS: Final = (
     "required",
     "dependentRequired",
@@ -105,7 +94,6 @@ def _allow_file_notations(spec: dict[str, Any]) -> None:
     fields = spec["properties"]
     del spec["allOf"]  # It requires `source`, which is the folder.
     spec["type"] = ["object", "null"]
-    fields["secrets"] = SECRETS_SCHEMA
     fields["http"]["anyOf"].append({"type": "null"})
     fields["on"] = {
         **{key: fields["on"][key] for key in ("description", "examples")},

@@ -42,7 +42,7 @@ def choose_secrets(name: str, keys: Collection[str], own_keys: Collection[str]) 
 
 
 def expand_secrets(spec: Mapping[str, Any], secrets_by_key: Mapping[str, str]) -> dict[str, Any]:
-    """Return a spec as the control plane accepts it: without `secrets`, and with references in `env`.
+    """Return a spec as every release accepts it: without `secrets`, and with references in `env`.
 
     A variable that is already in `env` keeps its value.
     """
@@ -61,12 +61,10 @@ def find_variable_problems(spec: Mapping[str, Any], path: str) -> Iterator[tuple
         return
     if duplicate := _first_duplicate(env):
         yield f"{path}.env", f"{path}.env: {duplicate} is defined twice; remove one"
-    if isinstance(secrets, list):
-        for index, key in enumerate(secrets):
-            if problem := _secret_problem(key, secrets[:index], variables_of(env)):
-                yield f"{path}.secrets[{index}]", f"{path}.secrets[{index}]: {problem}"
-    elif secrets is not None:
-        yield f"{path}.secrets", f"{path}.secrets must be a list of names"
+    if secrets is not None:
+        from automation.events.function_spec.env import find_secret_problems
+
+        yield from find_secret_problems(secrets, variables_of(env), f"{path}.secrets")
 
 
 def find_platform_names(names: Collection[str]) -> Iterator[str]:
@@ -84,21 +82,6 @@ def find_platform_names(names: Collection[str]) -> Iterator[str]:
             yield f"{name} has the prefix of the CLI's own settings; check that a function should get it"
         elif name in RESERVED:
             yield f"{name} is reserved by the platform, so no function can set a variable with that name"
-
-
-def _secret_problem(key: Any, earlier_keys: Collection[Any], variables: Collection[str]) -> str:
-    from automation.functions.texts import VARIABLE_NAME
-    from components.manifests.function_variables import RESERVED, reserved_name_message
-
-    if not isinstance(key, str) or "=" in key:  # Do not print it, because it may contain the value.
-        return "list only the name, and store the value with `secret set`"
-    if not VARIABLE_NAME.fullmatch(key):
-        return f"invalid name {key!r}; allowed: letters, digits and '_', not starting with a digit"
-    if key in RESERVED:
-        return reserved_name_message(key)
-    if key in earlier_keys:
-        return f"{key} is listed twice; remove one"
-    return f"{key} is also defined in env; remove one" if key in variables else ""
 
 
 def _first_duplicate(env: Any) -> str:

@@ -14,6 +14,7 @@ from automation.builds.preparation import PreparedContext
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events import scan_policy
 from automation.events.model import FunctionDeploy
+from automation.functions import revisions
 from automation.functions.inputs import CodeRequest, Promotion
 from automation.functions.state import Deployment, FunctionState
 from automation.functions.texts import abbreviate
@@ -28,7 +29,14 @@ from components.settings.scan import ScanSettings
 def select_revision(event: FunctionDeploy, source: FunctionState, policy: ScanSettings) -> Promotion:
     """Return the revision that an event promotes. `source` is the state in its stage. Raises InvalidEvent."""
     assert event.promoted_from is not None
-    deployment = source.find_deployment(event.promoted_from.revision)
+    working = (
+        each.number
+        for each in reversed(source.deployments)
+        if each.ready_at and not (each.failure or revisions.is_abandoned(source, each))
+    )
+    if not (number := event.promoted_from.revision or next(working, 0)):
+        raise rejection(event, "the function has not run in that stage; deploy it there first")
+    deployment = source.find_deployment(number)
     if deployment is None:
         raise rejection(event, "that stage has no such revision; deploy the function there first")
     if deployment.failure or not deployment.ready_at:
@@ -40,6 +48,15 @@ def select_revision(event: FunctionDeploy, source: FunctionState, policy: ScanSe
     if problem := _find_scan_problem(deployment, source, policy):
         raise rejection(event, f"{problem}; rebuild it there with --force")
     return Promotion(source=source, deployment=deployment)
+
+
+def pin_revision(event: FunctionDeploy, promoted: Deployment) -> FunctionDeploy:
+    """Return an event that names the selected revision. Without code, it also gets that one's handler."""
+    assert event.promoted_from is not None
+    handler = (event.handler or promoted.spec.handler) if event.promotes_stored_code else event.handler
+    return replace(
+        event, promoted_from=replace(event.promoted_from, revision=promoted.number), handler=handler
+    )
 
 
 def _find_scan_problem(deployment: Deployment, source: FunctionState, policy: ScanSettings) -> str:
@@ -83,7 +100,7 @@ def adopt_context(
     )
     with revision_code.spool_to_file(code) as archive:
         _require_same_code(event, submitted, archive, deployment)
-        yield PreparedContext(build, archive)
+        yield PreparedContext(build, archive, submitted.notes)
 
 
 def _require_same_code(

@@ -24,6 +24,7 @@ from automation.functions import approval_policy, public_access, quota_usage
 from automation.functions.address_status import AddressProblem
 from automation.functions.backlog import LARGE_EVENTS, Backlog
 from automation.functions.conditions import Reason
+from automation.functions.deployment_status import describe_deployment
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
 from automation.functions.program import replay_test_job_name
@@ -102,13 +103,16 @@ class LiveStatus:
         self._process_exits = process_exits
         self._readers = BoundedExecutor(system=system)
 
-    async def describe(self, function: FunctionId) -> FunctionJson | None:
-        """Return a function's record as JSON with what it waits for, or None. Raises PlatformError."""
-        return await self._readers.run(lambda: self.describe_blocking(function), requester())
+    async def describe(self, function: FunctionId, event_id: str = "") -> FunctionJson | None:
+        """Return a function's record as JSON with what it waits for, or None. Raises PlatformError.
 
-    def describe_blocking(self, function: FunctionId) -> FunctionJson | None:
+        `event_id` adds the outcome of that event's deployment.
+        """
+        return await self._readers.run(lambda: self.describe_blocking(function, event_id), requester())
+
+    def describe_blocking(self, function: FunctionId, event_id: str = "") -> FunctionJson | None:
         """Like `describe`, but block the calling thread."""
-        description = self._describe_without_address(function)
+        description = self._describe_without_address(function, event_id)
         if description is None or "public_url" not in description:
             return description
         with contextlib.suppress(PlatformError):
@@ -118,7 +122,7 @@ class LiveStatus:
                 description["address_problem"] = problem.as_json() if problem else None
         return description
 
-    def _describe_without_address(self, function: FunctionId) -> FunctionJson | None:
+    def _describe_without_address(self, function: FunctionId, event_id: str = "") -> FunctionJson | None:
         record, now = records.read(self._stacks, function), self._clock()
         if not record.is_known:
             return None
@@ -141,6 +145,8 @@ class LiveStatus:
         # A later change may have fixed the cause of the exit.
         if last_exit and last_exit.at.isoformat() > (description["desired_at"] or ""):
             description["ended"] = {"at": last_exit.at.isoformat(), "why": last_exit.why}
+        if event_id and (deployment := describe_deployment(state, description, event_id)):
+            description["deployment"] = deployment
         return description
 
     async def status(self, description: FunctionJson) -> Status:

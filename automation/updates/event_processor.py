@@ -143,7 +143,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
                 context = cleanup.enter_context(adopted)
             if context.build.handler.startswith(WEB) and not meta.dry_run:
                 replicas.require_web_application_support(deps.services)
-            notes = event_admission.check_upgrade_evidence(event, before, deps)
+            notes = [*context.notes, *event_admission.check_upgrade_evidence(event, before, deps)]
             request = replace(request, build=context.build)
 
         # Decide the function's next state.

@@ -47,7 +47,7 @@ from service.http.errors import AccessDenied, MethodNotAllowed
 from service.http.request_body import linger, too_large_error
 from service.observability.logs import fields
 from service.rest.parameters import function_from_path
-from service.route_policy import BROKER_ONLY, Port
+from service.route_policy import BROKER_ONLY, SAME_TENANT, Port
 from service.routes.authorization import INVOKE_PERMISSION, EventAuthenticator
 from service.routes.routing import Endpoint, Ports
 
@@ -254,12 +254,21 @@ class EventEndpoints:
         logger.warning("event not delivered: its subscribers belong to another tenant", extra=extra)
 
     async def _invoke_function(self, request: Request) -> Response:
-        """Invoke a function on behalf of another function of the same tenant.
-
-        Functions cannot reach each other's pods. The caller is identified by its pod's IP address, which the
-        network prevents from being spoofed.
-        """
+        """Invoke a function for the holder of a token, or for another function of the same tenant."""
         tenant, function = (request.path_params[name] for name in ("third_party_id", "parser_id"))
+        if request.scope["route_policy"].requirement == SAME_TENANT:
+            await self._admit_function(request, tenant)
+        # Any web page can make a browser send other content types, and the local platform cannot distinguish
+        # such a request from a function's.
+        if media_type(request.headers.get("content-type", "")) != "application/json":
+            raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
+        body = await self._service.read(request)
+        event = await large_payloads.run(len(body), _build_invocation_event, tenant, function, body)
+        response = await self._service.cloud_events.handle(STRUCTURED_HEADERS, event, request.state.context)
+        return Response(response.body, response.status, headers=response.headers)
+
+    async def _admit_function(self, request: Request, tenant: str) -> None:
+        """Identify the caller by its pod's IP address, which the network prevents from being spoofed."""
         address = client_address(request)
         if not await self._lookups.may_invoke(address, tenant):
             raise AccessDenied(
@@ -267,15 +276,7 @@ class EventEndpoints:
                 "function needs this connection and can invoke only functions of its own tenant"
             )
         act_as(requester(tenant))
-        # Any web page can make a browser send other content types, and the local platform cannot distinguish
-        # such a request from a function's.
-        if media_type(request.headers.get("content-type", "")) != "application/json":
-            raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
-        body = await self._service.read(request)
-        event = await large_payloads.run(len(body), _build_invocation_event, tenant, function, body)
         request.state.context.is_nested = True
-        response = await self._service.cloud_events.handle(STRUCTURED_HEADERS, event, request.state.context)
-        return Response(response.body, response.status, headers=response.headers)
 
 
 def _is_platform_command(event_type: str) -> bool:

@@ -121,4 +121,6 @@ def _reads_default_location(event: BuildRequest) -> bool:
     """Return whether an event without a source location reads code from a location that it does not name."""
     if isinstance(event, BuildStart):
         return bool(event.source_bucket) or not event.retry
-    return event.has_source and event.code is None and not (event.image or event.upgrade)
+    return (
+        event.has_source and event.code is None and not (event.image or event.upgrade or event.promoted_from)
+    )

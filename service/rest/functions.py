@@ -7,6 +7,7 @@ import uuid
 from collections import Counter
 from collections.abc import Awaitable, Callable, Container, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -20,10 +21,13 @@ from automation.background.health_monitor import HealthMonitor
 from automation.background.restoration import Restoration, Restorer
 from automation.concurrency.requesters import requester
 from automation.errors import PlatformError
+from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import EventMeta, FunctionId
-from automation.events.string_formats import OBJECT_NAME, PRINTABLE, Syntax
+from automation.events.string_formats import ATTRIBUTE, OBJECT_NAME, PRINTABLE, Syntax
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
+from automation.functions.deployment_status import IN_PROGRESS
+from automation.functions.duplicates import MAX_HANDLED
 from automation.functions.state import Phase
 from automation.functions.status import status_of
 from automation.outbox.audit_log import AuditEntry, AuditLog
@@ -63,6 +67,7 @@ _GET_PARAMETERS: Final = {
     "wait": parameters.integer_range(MAX_WAIT_SECONDS, minimum=0),
     "cold_starts": parameters.BOOLEAN,
     "live_status": parameters.BOOLEAN,
+    "deployment": ATTRIBUTE,
 }
 
 Describe = Callable[[FunctionId], Awaitable[FunctionJson | None]]
@@ -105,11 +110,15 @@ def endpoints(
         request.scope["untimed"] = seconds > 0
         tags = request.headers.get("if-none-match", "").split(",")
         etags = {tag.strip().removeprefix("W/") for tag in tags}
-        description = await long_poll.changed(function_from_path(request), etags, seconds)
+        function = function_from_path(request)
+        if event_id := values.get("deployment"):
+            description = await long_poll.wait_for_deployment(function, event_id, seconds)
+        else:
+            description = await long_poll.changed(function, etags, seconds)
         if _etag(description) in etags:
             return Response(status_code=304, headers={"etag": _etag(description)})
         if values.get("cold_starts") == "true" and (
-            summary := await load_cold_starts(service, history, function_from_path(request))
+            summary := await load_cold_starts(service, history, function)
         ):
             description = {**description, "cold_starts": summary}
         return await with_status(request, description, is_live=values.get("live_status") != "false")
@@ -231,7 +240,12 @@ class LongPoll:
     second for each tenant.
     """
 
-    def __init__(self, describe: Describe, draining: Callable[[], bool], throttle: Throttle) -> None:
+    def __init__(
+        self,
+        describe: Callable[..., Awaitable[FunctionJson | None]],
+        draining: Callable[[], bool],
+        throttle: Throttle,
+    ) -> None:
         self._describe = describe
         self._draining = draining
         self._throttle = throttle
@@ -239,18 +253,40 @@ class LongPoll:
 
     async def changed(self, function: FunctionId, etags: Container[str], seconds: float) -> FunctionJson:
         """Return a function once its ETag is not in `etags`, or after `seconds`. Raises NotFound."""
+        return await self._poll(function, self._describe, lambda found: _etag(found) in etags, seconds)
+
+    async def wait_for_deployment(self, function: FunctionId, event_id: str, seconds: float) -> FunctionJson:
+        """Return a function once a deployment has an outcome, or after `seconds`. Raises NotFound."""
+
+        def is_in_progress(description: FunctionJson) -> bool:
+            if "deployment" not in description:
+                raise NotFound(
+                    f"{function} has no deployment {format_value(event_id)}; allowed: the ID of one of its "
+                    f"last {MAX_HANDLED} events within 24 hours, if that event has deployed it"
+                )
+            return description["deployment"]["state"] == IN_PROGRESS
+
+        return await self._poll(function, partial(self._describe, event_id=event_id), is_in_progress, seconds)
+
+    async def _poll(
+        self,
+        function: FunctionId,
+        describe: Describe,
+        should_wait: Callable[[FunctionJson], bool],
+        seconds: float,
+    ) -> FunctionJson:
         deadline, tenant = time.monotonic() + seconds, requester()
         self._readers[tenant] += 1
         try:
-            description = await require_function(function, self._describe)
-            while _etag(description) in etags and not self._draining():
+            description = await require_function(function, describe)
+            while should_wait(description) and not self._draining():
                 remaining = deadline - time.monotonic()
                 if remaining <= 0:
                     break
                 interval = max(POLL_SECONDS, self._readers[tenant] / MAX_READS_PER_SECOND)
                 await asyncio.sleep(min(remaining, interval))
                 await self._throttle.pause()
-                description = await require_function(function, self._describe)
+                description = await require_function(function, describe)
             return description
         finally:
             self._readers -= Counter([tenant])  # This also removes a count of zero.

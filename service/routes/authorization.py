@@ -36,7 +36,7 @@ from service.auth.tenant_scope import enforce_scope
 from service.auth.tokens import RIGHTS, Holder, Tokens, is_bearer
 from service.http.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.http.rate_limits import FairRate
-from service.route_policy import BROKER_ONLY, EVENT_SENDER, Port, RoutePolicy
+from service.route_policy import BROKER_ONLY, EVENT_SENDER, Port, RoutePolicy, TenantScope
 from service.routes.routing import Recheck
 
 INVOKE_PERMISSION: Final = DEPLOY
@@ -204,7 +204,8 @@ class RequestAuthenticator:
         holder = await self._authenticate(request, policy)
         request.state.holder = holder
         request.state.context.set_sender(holder.sender, holder.tenant)
-        await self._rate.admit_and_pace(requesters.requester())
+        if policy.in_browsers or policy.scope is not TenantScope.EVENT:  # Events have limits of their own.
+            await self._rate.admit_and_pace(requesters.requester())
         return partial(self._recheck, request, policy)
 
     async def _identify_sender(self, authorization: str | None) -> None:

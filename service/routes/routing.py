@@ -17,7 +17,7 @@ from automation.concurrency.threads import FairSemaphore
 from automation.durable.capability_keys import redact_keys
 from automation.errors import PlatformError
 from service.auth.tenant_scope import enforce_scope
-from service.auth.tokens import OPERATE, Holder
+from service.auth.tokens import OPERATE, Holder, is_bearer
 from service.http.errors import AccessDenied, NotFound
 from service.http.throttle import Throttle
 from service.route_policy import ANONYMOUS, Port, RoutePolicy
@@ -133,9 +133,11 @@ def _enforce_policy(
         if endpoint.render_error:
             request.scope["render_error"] = partial(endpoint.render_error, request)
         port_roles = ports.roles(request.scope)
-        policy = next((by_port[port] for port in port_roles if port in by_port), None)
-        if policy is None:
+        candidates = [by_port[port] for port in port_roles if port in by_port]
+        if not candidates:
             raise _wrong_port_error(port_roles)
+        # If users and functions share a port, as on the local platform, the token tells them apart.
+        policy = candidates[0 if is_bearer(request.headers.get("authorization")) else -1]
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         started_at = time.monotonic()
         async with throttle.delay_rejections():

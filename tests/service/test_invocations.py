@@ -175,7 +175,7 @@ async def test_functions_invoke_only_within_tenant(make):
         ("10.0.0.1", 8081, "tp1/p1", b'1, "namespace": "tp2"', 400),
         ("10.0.0.1", 8081, "tp1/missing", b"1", 404),
         ("10.0.0.1", 8081, "tp2/p1", b"1", 403),
-        ("10.0.0.1", 8080, "tp1/p1", b"1", 404),
+        ("10.0.0.1", 8080, "tp1/p1", b"1", 401),
         *[(f"10.0.0.{number}", 8081, "tp1/p1", b"1", 403) for number in (2, 3, 4)],
     ]:
         pod, world.functions.called = Client(world.app, None, f"http://service:{port}/functions", address), []

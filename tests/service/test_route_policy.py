@@ -326,12 +326,13 @@ async def test_each_port_serves_only_its_routes(world):
     elsewhere = "on this port|this port serves only requests from functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
+    for_users = names - BROKER_ROUTES - FUNCTION_ROUTES | {"POST /functions/{third_party_id}/{parser_id}"}
     for port, wanted in {
-        8080: names - BROKER_ROUTES - FUNCTION_ROUTES,
-        8443: names - BROKER_ROUTES - FUNCTION_ROUTES,
+        8080: for_users,
+        8443: for_users,
         8081: FUNCTION_ROUTES | {name for name in names if name.endswith(of_runs)},
         8082: BROKER_ROUTES,
-        8083: names - BROKER_ROUTES - FUNCTION_ROUTES - {"GET /metrics"},
+        8083: for_users - {"GET /metrics"},
     }.items():
         served = [
             name

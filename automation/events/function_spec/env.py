@@ -1,6 +1,7 @@
-"""Parses `spec.env`: environment variables with literal values or from Secrets."""
+"""Parses `spec.env` and `spec.secrets`: environment variables with literal values or from Secrets."""
 
-from typing import Final
+from collections.abc import Collection, Iterator
+from typing import Any, Final
 
 from automation.events import string_formats
 from automation.events.configuration import INPUT_FORMATS, SecretVariable
@@ -29,7 +30,8 @@ _SECRET_KEY: Final = matching(r"[A-Za-z0-9._-]{1,253}", "1 to 253 letters, digit
 def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVariable, ...]]:
     """Return the literal variables and the variables from Secrets.
 
-    `env` is an object, or a list as in a Kubernetes container.
+    `env` is an object, or a list as in a Kubernetes container. The names in `secrets` have no Secret
+    until `automation.spec_resolution` selects one.
     """
     value = spec.value("env")
     entries = (
@@ -51,6 +53,10 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
             secrets[name] = _parse_secret_variable(fields, name)
         else:
             plain[name] = _variable_value(fields, name)
+    if (listed := spec.value("secrets")) is not None:
+        problems = [text for _, text in find_secret_problems(listed, {*plain, *secrets}, "spec.secrets")]
+        spec.problems.extend(problems)
+        secrets |= {} if problems else {key: SecretVariable(name=key, secret="", key=key) for key in listed}
     count, size = len(plain) + len(secrets), sum(len(text.encode()) for text in plain.values())
     if count > MAX_VARIABLES:
         spec.add_problem("spec.env", f"{count} variables exceed the limit of {MAX_VARIABLES}")
@@ -58,6 +64,30 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
         problem = f"the values total {size} bytes in UTF-8, which exceeds the limit of {MAX_ENV_BYTES}"
         spec.add_problem("spec.env", f"{problem}; move larger data to a file that is deployed with the code")
     return tuple(sorted(plain.items())), tuple(secrets[name] for name in sorted(secrets))
+
+
+def find_secret_problems(keys: Any, variables: Collection[str], path: str) -> Iterator[tuple[str, str]]:
+    """Yield the field and the message of each problem in `secrets`. `variables` are the names in `env`."""
+    if not isinstance(keys, list):
+        yield path, f"{path} must be a list of names"
+    elif len(keys) > MAX_VARIABLES:
+        yield path, f"{path}: {len(keys)} variables exceed the limit of {MAX_VARIABLES}"
+    else:
+        for index, key in enumerate(keys):
+            if problem := _find_secret_problem(key, keys[:index], variables):
+                yield f"{path}[{index}]", f"{path}[{index}]: {problem}"
+
+
+def _find_secret_problem(key: Any, earlier_keys: Collection[Any], variables: Collection[str]) -> str:
+    if not isinstance(key, str) or "=" in key:  # Do not print it, because it may contain the value.
+        return "list only the name, and store the value with `secret set`"
+    if not VARIABLE_NAME.accepts(key):
+        return f"invalid name {key[:100]!r}; allowed: {VARIABLE_NAME.allowed}"
+    if key in RESERVED:
+        return reserved_name_message(key)
+    if key in earlier_keys:
+        return f"{key} is listed twice; remove one"
+    return f"{key} is also defined in env; remove one" if key in variables else ""
 
 
 def _variable_value(fields: Fields, name: str) -> str:

@@ -103,7 +103,8 @@ def parse_source(source: Fields, present: bool, language: str | None) -> dict[st
     if not isinstance(kind, str) or kind not in SOURCE_TYPES:
         source.reject("spec.source.type", kind, ", ".join(SOURCE_TYPES))
         return {}
-    reject_unknown_fields(source, "spec.source", "type", kind)
+    options = ("use_function_yaml",) if kind in ("s3", "minio", "stage") else ()
+    reject_unknown_fields(source, "spec.source", "type", kind, *options)
     if not source.has(kind):
         source.add_problem(f"spec.source.{kind}", f"missing; required for type {kind}")
     block = section(source, kind)
@@ -124,19 +125,18 @@ def parse_source(source: Fields, present: bool, language: str | None) -> dict[st
 
 
 def _parse_promotion(block: Fields, language: str | None) -> dict[str, Any]:
-    """Return the revision of another stage, and the code that the sender expects it to have."""
+    """Return the revision of another stage, and any code that the sender expects it to have."""
     reject_unknown_fields(block, "spec.source.stage", "name", "revision", "code")
     stage = block.required("name", syntax=_STAGE)
     revision = block.integer("revision", minimum=1, maximum=_MAX_REVISION)
-    if not block.has("revision"):
-        block.add_problem(
-            "spec.source.stage.revision", "missing; send the number of a revision in that stage"
-        )
+    promoted_from = StageRevision(stage=stage, revision=revision or 0) if stage else None
+    if not block.has("code"):
+        return {"promoted_from": promoted_from}
     code = section(block, "code")
     if code.value("type") not in _CODE_TYPES:
         block.reject("spec.source.stage.code.type", code.value("type"), ", ".join(_CODE_TYPES))
         return {}
-    promoted_from = StageRevision(stage=stage, revision=revision) if stage and revision else None
+    reject_unknown_fields(code, "spec.source.stage.code", "type", code.value("type"))
     return {**parse_source(code, True, language), "promoted_from": promoted_from}
 
 

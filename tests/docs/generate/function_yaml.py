@@ -17,7 +17,6 @@ from automation.events.configuration import SCALARS, Durable
 from automation.events.function_spec.scalars import SCALAR_FIELDS
 from automation.events.job_limits import JobLimits
 from automation.schemas import shared_definitions
-from automation.specs.schema import SECRETS_SCHEMA
 from components.manifests.function import FunctionArgs
 
 ROOT: Final = Path(__file__).parents[3]
@@ -316,6 +315,9 @@ FIELDS: Final = {
     "source": Field(
         "the folder that `kn-lambda deploy` uploads", _BUCKET, "deploy.md#deploy-without-the-cli"
     ),
+    "source.useFunctionYaml": Field(
+        "`false`", "source: {type: s3, s3: {bucket: code, key: shop/orders.zip}, useFunctionYaml: true}"
+    ),
     "source.s3": Field(_NONE, _BUCKET, "builds.md#source-code-in-a-bucket", ("minio",)),
     "source.inline": Field(_NONE, _INLINE),
     "source.stage": Field(_NONE, _STAGE, "releases.md#releases-without-the-cli"),
@@ -368,7 +370,7 @@ def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema]]:
 
 def schema_fields() -> dict[str, Schema]:
     """Return the schemas of the fields under `spec`, by path."""
-    return dict(_walk(DEFINITIONS["functionSpec"], "")) | {"secrets": SECRETS_SCHEMA}
+    return dict(_walk(DEFINITIONS["functionSpec"], ""))
 
 
 def _format_variant(schema: Schema) -> str:
