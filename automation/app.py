@@ -5,6 +5,7 @@ and the periodic tasks.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -27,7 +28,7 @@ from automation.dependencies import Dependencies
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import (
     BuildRequest,
     BuildStart,
@@ -43,6 +44,7 @@ from automation.events.model import (
     Reply,
     ServiceDelete,
 )
+from automation.events.outbox_events import Kind
 from automation.function_stacks import records
 from automation.functions import replies
 from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEnded
@@ -76,6 +78,7 @@ from automation.runs.store import Runs
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.manager import StageManager
+from automation.status import schedules
 from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.live_status import LiveStatus
 from automation.status.tenant_usage import TenantUsage
@@ -128,7 +131,7 @@ class Automation:
             settings, deps.delivery_reports, deps.topology, lambda: self.function_queues, deps.state, system
         )
         close_first(self.backlogs)
-        audit_sink = deps.outbox.audit_sink if deps.outbox else None
+        audit_sink = deps.outbox.find_sink(Kind.AUDIT) if deps.outbox else None
         self.audit_log = close_first(
             audit_log.AuditLog(deps.objects, audit_sink, partial(start_task, audit_log.TASK), clock, system)
         )
@@ -271,6 +274,9 @@ class Automation:
             clock=clock,
             process_exits=self.process_exits,
         )
+        self.schedules = schedules.ScheduleMonitor(
+            deps.task_cursor(schedules.TASK), deps.function_list, deps.renewals.is_rolling_update, clock
+        )
         self.live_status = LiveStatus(
             settings=settings,
             stacks=deps.stacks,
@@ -280,6 +286,7 @@ class Automation:
             rollouts=deps.rollouts,
             triggers=deps.triggers,
             backlogs=self.backlogs,
+            schedules=self.schedules,
             call_counts=deps.call_counts,
             clock=clock,
             system=system,
@@ -335,6 +342,8 @@ class Automation:
             if event.execution and self.deps.scheduler:
                 await self.deps.scheduler.report(event.execution)
             return replies.acknowledged(event.kind)
+        if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
+            self.schedules.record(event.function, str(event.metadata["schedule"]))
         if isinstance(event, Invocation | JobStart | CustomEvent):
             return await self._invocations.handle(event)
         event = event_admission.check_spec(event, self.deps.settings)
@@ -431,6 +440,8 @@ class Automation:
             )
             await asyncio.to_thread(self.deps.outbox.close, remaining_seconds)
         await asyncio.to_thread(self.collector.close)
+        with contextlib.suppress(PlatformError):
+            await asyncio.to_thread(self.schedules.share)
         self.deps.resources.close()
 
     async def _follow_up(self, event: FunctionEvent, reply: Reply) -> None:

@@ -18,6 +18,7 @@ module sets its interval. The tasks:
 - restart functions after a change of secrets, and restore the previous values if that fails
 - publish the returned events that were delayed
 - send the audit events of secrets and tokens
+- send alerts about failures, dead letters and missed schedules
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
 - retain the exit reasons of function processes for a day (`automation/invocations/invoker.py`)
@@ -48,11 +49,13 @@ from automation.background.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, T
 from automation.builds.build_starts import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
 from automation.compat.replicas import is_rolling_update
+from automation.concurrency.documents import Documents
 from automation.concurrency.resources import Resources
 from automation.dependencies import Dependencies, utc_now
 from automation.durable import journal
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
+from automation.events.outbox_events import Kind
 from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import ImageScanned, ReplayTestEnded
 from automation.invocations import delayed_events
@@ -65,8 +68,10 @@ from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
 from automation.metering.records import HOUR, STORE_SECONDS
 from automation.outbox import audit_log
+from automation.outbox.sinks import GuardedSink
 from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
 from automation.periodic.polled_objects import PolledObjects
+from automation.periodic.task_leases import TaskLease
 from automation.plans import pending_plan_index
 from automation.ports import NULL_TRACER, Tracer
 from automation.retention import expiry
@@ -78,6 +83,7 @@ from automation.runs import failure_recorder
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
+from automation.status import health_alerts, schedules
 from automation.updates import secret_rotation
 from components import naming
 from components.delivery_modes import AMQP
@@ -286,6 +292,25 @@ def create_image_cleanup(deps: Dependencies) -> ImageCleanup:
     )
 
 
+def create_health_alerts(automation: Automation, sink: GuardedSink) -> health_alerts.HealthAlerts:
+    """Return the task that sends alerts about running functions."""
+    deps = automation.deps
+    return health_alerts.HealthAlerts(
+        settings=deps.settings,
+        documents=Documents(deps.objects, deps.system),
+        sink=sink,
+        lease=TaskLease(
+            deps.task_cursor(health_alerts.TASK), deps.clock, health_alerts.LEASE_TIME, deps.system
+        ),
+        function_list=deps.function_list,
+        get_state=deps.state,
+        summaries=deps.runs.summaries,
+        count_dead_letters=automation.backlogs.count_dead_letters,
+        schedules=automation.schedules,
+        clock=deps.clock,
+    )
+
+
 def create_retention_tasks(deps: Dependencies) -> Iterator[PeriodicTask]:
     """Yield the tasks that bound the storage."""
     if (objects := deps.aging_objects) is None:
@@ -385,6 +410,8 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             MAX_SCAN_INTERVAL_SECONDS,
             automation.health_monitor.next_interval,
         ),
+        PeriodicTask(schedules.TASK, automation.schedules.check, schedules.CHECK_SECONDS),
+        PeriodicTask("fired schedules", automation.schedules.share, schedules.SHARE_SECONDS),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask(
@@ -399,6 +426,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         ),
         *create_retention_tasks(deps),
     ]
+    if deps.outbox and (sink := deps.outbox.find_sink(Kind.ALERTS)):
+        alerts = create_health_alerts(automation, sink)
+        tasks.append(PeriodicTask(health_alerts.TASK, alerts.run_once, health_alerts.ALERT_SECONDS))
     if automation.meter:
         tasks.append(PeriodicTask("usage", automation.meter.run_once, STORE_SECONDS))
         tasks.append(PeriodicTask("expired usage", automation.meter.delete_expired, HOUR))

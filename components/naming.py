@@ -94,6 +94,8 @@ SECRET_CHANGES: Final = "secret-changes/"  # noqa: S105 - a folder
 """Prefix of the empty objects that mark open changes of secrets, in the bucket of functions' stacks."""
 AUDIT_EVENTS: Final = "audit-events/"
 """Prefix of the audit events that are not sent yet, in the bucket of functions' stacks."""
+ALERTS: Final = "alerts"
+"""Key of the list of firing alerts, in the bucket of functions' stacks."""
 DELAYED_EVENTS: Final = "delayed-events/"
 """Prefix of the returned events that wait for their tenant's quota, in the bucket of functions' stacks."""
 USAGE: Final = "usage/"

@@ -399,7 +399,7 @@ DEAD_LETTER_ROUTES: Final = (
         scope=TenantScope.FILTERED,
         ports=_MAIN_PORTS,
     ),
-    *_routes(READ, "GET /queues/{queue}", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
+    *_routes(READ, "GET /dlq/counts", "GET /queues/{queue}", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
     *_routes(OPERATE, "POST /dlq/process", "POST /queues/purge", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
 )
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""

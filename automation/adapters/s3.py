@@ -305,6 +305,7 @@ _CONDITIONAL_ATTEMPTS: Final = 5
 """Rejected writes to an unchanged object after which the storage counts as lacking conditions."""
 _MAX_CONFLICTS: Final = 30
 _DURABLE_PREFIXES: Final = (
+    naming.ALERTS,
     naming.AUDIT_EVENTS,
     naming.DELAYED_EVENTS,
     naming.DURABLE_RUNS,

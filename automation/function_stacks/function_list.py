@@ -5,6 +5,7 @@ between do not shift the others. A cached stack is used only while the listing s
 replicas return the same list.
 """
 
+import contextlib
 import datetime
 import json
 import logging
@@ -14,6 +15,8 @@ from itertools import islice
 from typing import Final
 
 from automation.api_types.functions import FailureCountsJson, FunctionSummaryJson, LastReleaseJson
+from automation.errors import DeployFailed
+from automation.events.configuration import Schedule
 from automation.events.model import FunctionId
 from automation.functions import approval_policy, quota_usage, releases, revisions, serialization
 from automation.functions.description import describe, describe_latest_deployment
@@ -68,6 +71,16 @@ class Page:
     """Cursor for the next page. Empty if this is the last page."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class Outline:
+    """What background tasks need to know about every function."""
+
+    function: FunctionId
+    mark: str
+    """Changes with the function's record. Empty if unknown."""
+    schedules: tuple[Schedule, ...]
+
+
 class FunctionList:
     """Lists functions. Thread-safe."""
 
@@ -79,12 +92,16 @@ class FunctionList:
         self._clock = clock
         self._cache: dict[str, tuple[str, str]] = {}
         """Version mark and JSON summary by stack."""
+        self._outlines: dict[str, Outline | None] = {}
         self._lock = system.lock()
         self._shared_listing = ExpiringCache[None, list[StackEntry]](_SHARED_LISTING_SECONDS, system)
 
     def refresh_listing(self) -> list[StackEntry]:
         """List all stacks, and share the result with `list_recent`. Raises DependencyUnavailable."""
-        return self._shared_listing.put(None, list(self._engine.list_stacks(eager=True)))
+        stacks = self._shared_listing.put(None, list(self._engine.list_stacks(eager=True)))
+        for name in self._outlines.copy().keys() - {stack.name for stack in stacks}:
+            self._outlines.pop(name, None)
+        return stacks
 
     def list_recent(self, after: str = "") -> Iterator[StackEntry]:
         """Yield the stacks as they were up to a minute ago, for background tasks."""
@@ -96,6 +113,20 @@ class FunctionList:
         """Yield the `summary` of each function in `list_recent`. Raises DependencyUnavailable."""
         texts = (self._get_cached_summary(stack) or self._read(stack) for stack in self.list_recent())
         return filter(None, map(json.loads, texts))
+
+    def recent_outlines(self) -> dict[FunctionId, Outline] | None:
+        """Return the existing functions as they were last read. None if there is no recent listing.
+
+        It rarely makes a request, because the reconciler reads every stack that changes. Raises
+        DependencyUnavailable.
+        """
+        if (stacks := self._shared_listing.get(None)) is None:
+            return None
+        for stack in reversed(stacks):  # After a start, the reconciler reads from the other end.
+            if stack.name not in self._outlines:
+                with contextlib.suppress(DeployFailed):  # The reconciler reports a damaged stack.
+                    self._read(stack)
+        return {outline.function: outline for outline in self._outlines.copy().values() if outline}
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""
@@ -151,6 +182,7 @@ class FunctionList:
     def cache_summary(self, stack: StackEntry, state: FunctionState | None) -> str:
         """Cache the summary of a stack that was read after the listing, and return it as JSON."""
         text = json.dumps(summary(approval_policy.with_expiry(state, self._clock())) if state else None)
+        self._outlines[stack.name] = _outline(state, stack.mark) if state and not state.is_gone else None
         with self._lock:
             self._cache.pop(stack.name, None)
             if stack.mark and not (state and state.pending_approval):  # a plan expires without a new mark
@@ -158,6 +190,13 @@ class FunctionList:
             if len(self._cache) > MAX_CACHED:
                 del self._cache[next(iter(self._cache))]
         return text
+
+
+def _outline(state: FunctionState, mark: str) -> Outline:
+    schedules = state.applied.configuration.schedules if state.applied else ()
+    return Outline(
+        function=state.function, mark=mark, schedules=tuple(replace(each, payload="") for each in schedules)
+    )
 
 
 def summary(state: FunctionState) -> FunctionSummaryJson:

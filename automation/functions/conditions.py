@@ -32,12 +32,15 @@ class Reason(enum.StrEnum):
     CALLS_FAILED = "CallsFailed"
     LOOP_STOPPED = "LoopStopped"
     RUN_BLOCKED = "RunBlocked"
+    SCHEDULE_MISSED = "ScheduleMissed"
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
     APPROVAL = "ApprovalNeeded"
     TRIED = "TrialNotPassed"
     QUESTION = "AnswerNeeded"
     CANARY = "PromotionNeeded"
+    DEAD_LETTERS = "DeadLetters"
+    """Also applies to an environment."""
     VULNERABLE = "ImageVulnerable"
     DRIFT = "Drifted"
     DECEIVABLE = "RebuildNeeded"
@@ -54,11 +57,10 @@ class Reason(enum.StrEnum):
     DEPENDENCY = "DependencyAway"
     UNKNOWN = "FunctionsUnknown"
     STALLED = "DeliveryStalled"
-    DEAD_LETTERS = "DeadLetters"
     VOLUME_FILLING = "StorageVolumeFilling"
     TASK_FAILING = "BackgroundTaskFailing"
     SETTINGS_PENDING = "SettingsNotApplied"
-    """These seven apply to an environment."""
+    """These six apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)

@@ -19,6 +19,7 @@ from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
 from automation.functions.error_texts import NOT_RUN_PREFIXES
+from automation.functions.missed_work import dead_letter_conditions, schedule_conditions
 from automation.functions.remedies import (
     build_log_remedy,
     edit_code_remedy,
@@ -64,6 +65,8 @@ class Observed:
     failed_node: str = ""
     """The node whose failure has left the function without a ready instance."""
     backlog: Backlog | None = None
+    dead_letters: int = 0
+    missed_schedules: Mapping[str, datetime.datetime] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -105,6 +108,8 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         _failure_conditions(description, observed),
         _decision_conditions(description, observed),
         _replay_test_conditions(description),
+        schedule_conditions(function_name(description), observed.missed_schedules),
+        dead_letter_conditions(function_name(description), observed.dead_letters),
         _risk_conditions(description),
         _progress_conditions(description),
         backlog_conditions(function_name(description), observed.backlog),

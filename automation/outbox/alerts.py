@@ -18,7 +18,7 @@ from automation.outbox.state_changes import (
 )
 
 
-class _Alert(NamedTuple):
+class Alert(NamedTuple):
     """A firing or resolved alert."""
 
     name: str
@@ -32,35 +32,39 @@ class _Alert(NamedTuple):
     """When a warning will end, if that is known."""
 
 
+def alert_data(alert: Alert, state: FunctionState, now: datetime.datetime) -> dict[str, object]:
+    """Return the data of an alert's event."""
+    until = now if alert.is_over else alert.until
+    return {
+        **identity_fields(state),
+        "alertName": alert.name,
+        "severity": "info" if alert.is_over else "warning",
+        "summary": alert.summary,
+        **({} if alert.description is None else {"description": alert.description}),
+        "labels": {"service": state.function.name} | ({"reason": alert.reason} if alert.reason else {}),
+        "annotations": alert.annotations,
+        "startsAt": timestamp(alert.since),
+        **({"endsAt": timestamp(until)} if until else {}),
+    }
+
+
 def alert_events(change: StateChange) -> Iterator[EventData]:
     """Yield the events of the alerts that a change starts or resolves."""
-    labels = {"service": change.after.function.name}
     for alert in _changed_alerts(change):
-        until = change.now if alert.is_over else alert.until
-        data = {
-            **identity_fields(change.after),
-            "alertName": alert.name,
-            "severity": "info" if alert.is_over else "warning",
-            "summary": alert.summary,
-            **({} if alert.description is None else {"description": alert.description}),
-            "labels": labels | ({"reason": alert.reason} if alert.reason else {}),
-            "annotations": alert.annotations,
-            "startsAt": timestamp(alert.since),
-            **({"endsAt": timestamp(until)} if until else {}),
-        }
+        data = alert_data(alert, change.after, change.now)
         yield f"notification.alert.{data['severity']}", data, Kind.ALERTS
         if alert.reason == VULNERABILITIES and not alert.is_over:  # Flux reacts to this one
             yield "notification.alert.critical", data | {"severity": "critical"}, Kind.ALERTS
 
 
-def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
+def _changed_alerts(change: StateChange) -> Iterator[Alert]:
     """Yield the alerts that start or end: pending plans, failures, drift and vulnerabilities."""
     before, after, name = change.before, change.after, change.after.function.name
     if change.starts_approval and (plan := after.pending_approval):
         summary = f"a change to {name} is pending approval (gates: {', '.join(plan.rules)})"
         ids = {"planId": plan.plan_id, "eventId": plan.id, "eventType": plan.type}
         lines = "; ".join(plan.summary or plan.steps)
-        yield _Alert("PlanParked", False, summary, lines, plan.at, ids, until=plan.expires_at)
+        yield Alert("PlanParked", False, summary, lines, plan.at, ids, until=plan.expires_at)
     for build in ended_builds(change):
         failed, since = build.status is BuildStatus.FAILED, build.failing_since or change.now
         if failed or (build.status is BuildStatus.SUCCEEDED and build.failing_since):
@@ -70,17 +74,17 @@ def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
                 else f"{name} builds successfully again"
             )
             ids = {"buildId": build.build_id, "jobName": build.job_name}
-            yield _Alert("BuildFailed", not failed, summary, build.message, since, ids, build.reason)
+            yield Alert("BuildFailed", not failed, summary, build.message, since, ids, build.reason)
     if after.deployment:
         yield from _revision_alerts(before, after, after.deployment)
     if drift := changed_drift(before, after):
         summary = f"{name} {('has drifted from' if after.drift else 'again matches')} its deployed state"
-        yield _Alert("FunctionDrifted", after.drift is None, summary, drift.names, drift.found_at, {})
+        yield Alert("FunctionDrifted", after.drift is None, summary, drift.names, drift.found_at, {})
     if after.deployment:
         yield from _vulnerability_alerts(before.current_exposure, after.current_exposure, name)
 
 
-def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deployment) -> Iterator[_Alert]:
+def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deployment) -> Iterator[Alert]:
     name, since = after.function.name, newest.deployed_at
     if failure := failed_revision(before, after):
         failed, reason, message = failure
@@ -88,15 +92,15 @@ def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deploy
             f"; rolled back to revision {newest.restored}" if newest.number != failed.number else ""
         )
         summary = f"revision {failed.number} of {name} failed{rollback_note}"
-        yield _Alert(
+        yield Alert(
             "RevisionFailed", False, summary, message, since, {"revision": str(failed.number)}, reason
         )
     elif has_recovered(before, after):
         summary = f"{name} is ready again with revision {newest.number}"
-        yield _Alert("RevisionFailed", True, summary, None, since, {"revision": str(newest.number)})
+        yield Alert("RevisionFailed", True, summary, None, since, {"revision": str(newest.number)})
 
 
-def _vulnerability_alerts(previous: Exposure | None, current: Exposure | None, name: str) -> Iterator[_Alert]:
+def _vulnerability_alerts(previous: Exposure | None, current: Exposure | None, name: str) -> Iterator[Alert]:
     """Yield an alert for new findings in the deployed image, or for their resolution."""
     reported = {(finding.id, finding.package) for finding in previous.findings} if previous else set()
     new = (
@@ -111,4 +115,4 @@ def _vulnerability_alerts(previous: Exposure | None, current: Exposure | None, n
             summary if new else f"the deployed image of {name} no longer has the reported vulnerabilities"
         )
         findings, image = ", ".join(map(str, new or exposure.findings)), {"imageUri": exposure.image}
-        yield _Alert("ImageVulnerable", not new, summary, findings, exposure.found_at, image, VULNERABILITIES)
+        yield Alert("ImageVulnerable", not new, summary, findings, exposure.found_at, image, VULNERABILITIES)

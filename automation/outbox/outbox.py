@@ -167,10 +167,9 @@ class Outbox:
             OutboxSender(f"outbox-{number}", self._process, system) for number in range(_SENDER_COUNT)
         ]
 
-    @property
-    def audit_sink(self) -> GuardedSink | None:
-        """Where to send the audit events that are in no function's record. None if they are off."""
-        return self._sinks.broker if Kind.AUDIT in self._config.kinds else None
+    def find_sink(self, kind: Kind) -> GuardedSink | None:
+        """Return where to send the events that are in no function's record. None if their kind is off."""
+        return self._sinks.broker if kind in self._config.kinds else None
 
     def start(self, flush_record: FlushRecord) -> None:
         """Set the function that sends and removes a record's events. Call it once, before sending."""

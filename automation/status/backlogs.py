@@ -81,6 +81,9 @@ class FunctionQueues(Protocol):
     def count(self, queue: str) -> int:
         """Return the number of events that wait in a queue."""
 
+    def count_dead_letters(self) -> Mapping[str, int]:
+        """Return the numbers of dead letters by the functions' full names."""
+
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """Delete a function's overflow, and the events that wait in its queues."""
 
@@ -117,6 +120,18 @@ class Backlogs:
             return Backlog(events=None, error=f"no response within {READ_TIMEOUT_SECONDS:g} seconds")
         except PlatformError as error:
             return Backlog(events=None, error=error.message)
+
+    async def observe_dead_letters(self) -> Mapping[str, int]:
+        """Like `count_dead_letters`, but empty after an error, which the environment's status reports."""
+        with contextlib.suppress(TimeoutError, PlatformError):
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+                return await self._threads.run(self.count_dead_letters, requester())
+        return {}
+
+    def count_dead_letters(self) -> Mapping[str, int]:
+        """Return the numbers of dead letters by the functions' full names. Raises PlatformError."""
+        queues = self._find_queues()
+        return queues.count_dead_letters() if queues else {}
 
     async def report(self) -> DeliveryReport | None:
         """Return a recent report, or None if Triggers deliver new events. Raises PlatformError."""

@@ -44,6 +44,7 @@ from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, 
 from automation.runs.store import MAX_LIMIT, Runs
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs
+from automation.status.schedules import ScheduleMonitor
 from components import naming
 from components.settings.delivery import group_by_trigger
 from kn_common.system import System
@@ -76,6 +77,7 @@ class LiveStatus:
         rollouts: RolloutObserver,
         triggers: FunctionTriggers,
         backlogs: Backlogs,
+        schedules: ScheduleMonitor,
         call_counts: InvocationMetrics | None,
         clock: Callable[[], datetime.datetime],
         system: System,
@@ -93,6 +95,7 @@ class LiveStatus:
         self._rollouts = rollouts
         self._triggers = triggers
         self._backlogs = backlogs
+        self._schedules = schedules
         self._call_counts = call_counts
         self._clock = clock
         self._system = system
@@ -152,10 +155,11 @@ class LiveStatus:
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId.from_json(description)
-        (failures, error), awaiting_callback, backlog = await asyncio.gather(
+        (failures, error), awaiting_callback, backlog, dead_letters = await asyncio.gather(
             self._read_failures(function),
             _or_default(self._durable.awaiting_callback(function), {}),
             self._backlogs.observe(function) if description["revision"] else asyncio.sleep(0),
+            self._backlogs.observe_dead_letters(),
         )
         return await self._compute_status(
             description,
@@ -165,6 +169,7 @@ class LiveStatus:
             fresh=True,
             failures_error=error,
             backlog=backlog,
+            dead_letters=dead_letters.get(str(function), 0),
         )
 
     async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, str]:
@@ -178,9 +183,10 @@ class LiveStatus:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
-        failures, awaiting_callback = await asyncio.gather(
+        failures, awaiting_callback, dead_letters = await asyncio.gather(
             _or_default(self._runs.failures(list(summaries)), {}),
             _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
+            self._backlogs.observe_dead_letters(),
         )
         rows: dict[FunctionId, FunctionSummaryJson] = {
             name: {**summary, **_failure_counts(failures.get(name))} for name, summary in summaries.items()
@@ -199,12 +205,19 @@ class LiveStatus:
                     self._readers.run(partial(self._describe_without_address, name), requester()), None
                 ):
                     status = await self._compute_status(
-                        description, failures.get(name), awaiting_callback.get(name, ()), name in suspect
+                        description,
+                        failures.get(name),
+                        awaiting_callback.get(name, ()),
+                        name in suspect,
+                        dead_letters=dead_letters.get(str(name), 0),
                     )
                     rows[name]["status"] = status.as_json()
 
         to_inspect = [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
+        ]
+        to_inspect += [
+            name for name in summaries if str(name) in dead_letters or name in self._schedules.missed
         ]
         to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
@@ -286,6 +299,7 @@ class LiveStatus:
         fresh: bool = False,
         failures_error: str = "",
         backlog: Backlog | None = None,
+        dead_letters: int = 0,
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId.from_json(description)
@@ -297,6 +311,8 @@ class LiveStatus:
             failures_error=failures_error,
             failed_node=self._process_exits.node_failures.outages.get(function, ""),
             backlog=backlog,
+            dead_letters=dead_letters,
+            missed_schedules=self._schedules.missed.get(function, {}),
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(
                 self._readers.run(lambda: self._delivery_problem(description), requester()), ""

@@ -5,7 +5,7 @@ sends the request with a session that has no tenant.
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from automation.adapters.http.dead_letters import DeadLetterClient
@@ -34,6 +34,10 @@ class HttpFunctionQueues:
     def count(self, queue: str) -> int:
         """See FunctionQueues."""
         return int(self._request("GET", f"/queues/{queue}", b"")["events"])
+
+    def count_dead_letters(self) -> Mapping[str, int]:
+        """See FunctionQueues."""
+        return dict(self._request("GET", "/dlq/counts", b"")["functions"])
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """See FunctionQueues."""

@@ -14,6 +14,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters.causes import REASONS, cause_of, reason_of_failure
+from automation.dead_letters.counts import DeadLetterCounts
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions
 from automation.dead_letters.manager import DeadLetterManager, ReplayReport
 from automation.dead_letters.model import replay_count, to_stored_message
@@ -155,7 +156,11 @@ def create_app(settings: Settings) -> Starlette:
             await asyncio.gather(schedules, return_exceptions=True)
             await letters.close()
 
-    endpoints = [Endpoint("POST", "/", store), *health.endpoints(scrape), *rest.endpoints(manager, letters)]
+    endpoints = [
+        Endpoint("POST", "/", store),
+        *health.endpoints(scrape),
+        *rest.endpoints(manager, letters, DeadLetterCounts(letters, sessions, settings.rules)),
+    ]
     admit = rest.create_authenticator(Sessions(Tokens(http.api_tokens_file), time.time))
     return create_application(build_routes(DEAD_LETTER_ROUTES, endpoints, admit), metrics, health, lifespan)
 

@@ -7,6 +7,7 @@
   POST /api/dlq/replay                 {"count": 10, "filter": "category=transient", "maxAge": "24h"}
   POST /api/dlq/purge                  the same fields, and "confirm": true
   POST /dlq/process                    runs the scheduled replay now
+  GET  /dlq/counts                     for the control plane: the number of each function's dead letters
   GET  /queues/{queue}                 for the control plane: the number of events in a function's queue
   POST /queues/purge                   for the control plane: {"function": "acme/echo", "queues": [...]}
 
@@ -23,6 +24,7 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.dead_letters.counts import DeadLetterCounts
 from automation.dead_letters.filters import MAX_COUNT, Query, parse_query
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
 from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore
@@ -55,7 +57,7 @@ _QUEUE_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,254}")
 _NOT_FOUND_MESSAGE: Final = "dead letter not found in this queue; GET /api/dlq/letters lists all dead letters"
 
 
-def endpoints(manager: DeadLetterManager, store: DeadLetterStore) -> list[Endpoint]:
+def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLetterCounts) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
@@ -101,6 +103,9 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore) -> list[Endpoi
     async def process(request: Request) -> Response:
         return JSONResponse((await manager.replay_due(_replay_authorizer(request))).document())
 
+    async def count_by_function(request: Request) -> Response:
+        return JSONResponse({"functions": await counts.read()})
+
     async def count_backlog(request: Request) -> Response:
         return JSONResponse({"events": await store.backlog_depth(_parse_name(request.path_params["queue"]))})
 
@@ -125,6 +130,7 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore) -> list[Endpoi
         Endpoint("POST", "/api/dlq/replay", replay),
         Endpoint("POST", "/api/dlq/purge", purge),
         Endpoint("POST", "/dlq/process", process),
+        Endpoint("GET", "/dlq/counts", count_by_function),
         Endpoint("GET", "/queues/{queue}", count_backlog),
         Endpoint("POST", "/queues/purge", purge_backlog),
     ]

@@ -46,6 +46,7 @@ class Neighbours:
         bodies = {
             "/backlogs": {**self.progress, "backlogs": [self.backlog]},
             f"/queues/{TRIGGER_QUEUE}": {"events": 3},
+            "/dlq/counts": {"functions": {}},
             "/queues/purge": {"queued": 1240, "overflow": 60, "complete": True},
         }
         return Response(200, bodies.get(request.path, {"dependencies": {}}))

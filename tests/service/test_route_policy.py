@@ -480,7 +480,7 @@ async def test_dead_letter_service_routes(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
-    wanted |= {"GET /queues/{queue}": "read", "POST /queues/purge": "operate"}
+    wanted |= {"GET /dlq/counts": "read", "GET /queues/{queue}": "read", "POST /queues/purge": "operate"}
     wanted |= {
         name: permission
         for name, permission in required_permissions(names_of(route_policy.CONTROL_PLANE_ROUTES)).items()
