@@ -501,6 +501,9 @@ def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> Obse
         consumer=args.delivery.has_consumer,
         dead_letter_handler=not args.delivery.dead_letter_uri,
         runbook=args.observability.runbook_url or Scope.runbook,
+        console_url=f"https://{args.service.host}/console"
+        if args.service.host and args.service.console
+        else "",
     )
     return ObservabilityArgs(
         namespace=namespace,

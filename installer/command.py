@@ -31,6 +31,7 @@ from installer.choices import choose_configuration
 from installer.cli_context import save_context
 from installer.connection import connect_cluster
 from installer.lagging_functions import wait_in_context
+from installer.monitoring import find_prometheus_keys
 from installer.pod_watcher import shorten
 from installer.readiness import request_readiness, wait_for_control_plane
 from installer.service_image import ImageBuild
@@ -45,6 +46,9 @@ _MARK: Final = f"{_PREFIX}installer"
 _CONTEXT: Final = "kubernetes:context"
 _HOST: Final = f"{_PREFIX}serviceHost"
 _TOKENS: Final = f"{_PREFIX}serviceApiTokens"
+_MONITORING: Final = f"{_PREFIX}observabilityEnabled"
+_AWAITS_PROMETHEUS: Final = "installer:connectPrometheus"
+"""Marks a stack that is not connected yet, and whose user has not turned monitoring off."""
 _SECRET_KEYS: Final = {f"{_PREFIX}{name}" for name, key in KEYS.items() if key.is_secret}
 
 
@@ -125,6 +129,7 @@ class _Installation:
                 session.init()
             if not session.selection.get():
                 session.selection.put(session.stack.name)
+            self._connect_prometheus(session, cluster)
             if self._args.preview_only:
                 return update_stack(session, self._args, cluster)
             self._prepare_image(session, cluster)
@@ -132,6 +137,23 @@ class _Installation:
             namespace = session.engine.outputs(session.stack).values["namespace"]
             wait_for_control_plane(cluster.client, namespace, self._console.echo)
         return self._finish(session, namespace)
+
+    def _connect_prometheus(self, session: Session, cluster: Cluster) -> None:
+        config = session.file.config
+        if f"{_PREFIX}functionPrometheusUri" in config:
+            return
+        found = find_prometheus_keys(cluster, str(config.get(f"{_PREFIX}monitoringNamespace", "")))
+        keys = {
+            key: value for key, value in found.items() if _PREFIX + key not in config.keys() - {_MONITORING}
+        }
+        if keys and config.pop(_AWAITS_PROMETHEUS, None):
+            config |= {_PREFIX + key: value for key, value in keys.items()}
+            session.file.save()
+            self._console.echo(f"Connected the cluster's Prometheus in {session.file.path}:")
+            self._console.echo("\n".join(f"  {key}: {value}" for key, value in keys.items()))
+        elif keys:
+            flags = " ".join(f"--config {key}={value}" for key, value in keys.items())
+            self._console.echo(f"The cluster has a Prometheus. To connect it, add {flags}")
 
     def _prepare_image(self, session: Session, cluster: Cluster) -> None:
         """Keep a build that an interrupted run has started, and repeat one whose image is lost."""
@@ -210,6 +232,8 @@ class _Installation:
         }
         with connect_cluster(Stack(session)) as cluster:
             choices = choose_configuration(session.stack.name, configured, cluster)
+        if configured.get("observabilityEnabled", "true") == "true":
+            config[_AWAITS_PROMETHEUS] = "true"
         config |= {f"{_PREFIX}{choice.key}": choice.value for choice in choices}
         if _TOKENS not in config:
             line = f"{secrets.token_hex(32)} name=admin rights={','.join(token_rules.RIGHTS)}"

@@ -135,7 +135,7 @@ def day_query(namespace: str) -> str:
     ranges include their start, as in Prometheus 2.
     """
     recorded = selector(CALLS, f'namespace="{namespace}"')
-    return f"sum_over_time({recorded}[59m:{SLOT_SECONDS}s])"
+    return f"sum without (name) (sum_over_time({recorded}[59m:{SLOT_SECONDS}s]))"
 
 
 class PrometheusHistory(Prometheus):

@@ -23,6 +23,10 @@ ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
 CORRECTIONS = {
     "platform-observability-rules": "update",  # new alerts
+    **{
+        f"platform-observability-{key}-dashboard": "update"
+        for key in ("overview", "builds", "functions", "dead-letters", "slo", "cost")
+    },
     "platform-backing-rabbitmq-policy": "update",  # the ports of its CLI
     "platform-dead-letters-deployment": "update",  # the annotation for the Cluster Autoscaler
     "platform-backing-knative-serving": "update",  # the disruption budgets

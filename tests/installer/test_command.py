@@ -1,5 +1,6 @@
 """What `env up` does before it needs a cluster. The kubeconfig names a closed loopback port."""
 
+import contextlib
 import json
 import os
 import socket
@@ -12,6 +13,7 @@ from engine.cli.main import main as run_engine
 from installer import bundle, command
 from kn_lambda.scaffolding.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
+from tests.doctor.test_checks import cluster, make_object
 
 pytestmark = pytest.mark.usefixtures("fast_keys")
 
@@ -156,3 +158,39 @@ def test_bundle_has_the_release_files_and_all_images(home):
 def test_bundle_reports_a_missing_file(home, capsys):
     assert bundle.main(["bundle", f"--mirror={home}/missing"]) == 1
     assert "error: cannot read" in capsys.readouterr().err
+
+
+SELECTORS = {
+    f"{kind}{name}": selector
+    for kind in ("serviceMonitor", "podMonitor", "rule")
+    for name, selector in (("Selector", {"matchLabels": {"release": "main"}}), ("NamespaceSelector", {}))
+}
+
+
+@pytest.fixture
+def preview(home, monkeypatch):
+    """Run the command on a cluster with a Prometheus for each spec, and return the resulting keys."""
+
+    def preview(specs, *flags):
+        found = [make_object("metrics/main") | {"spec": spec} for spec in specs]
+        live = cluster(("monitoring.coreos.com/v1", "Prometheus"), prometheuss=found)
+        monkeypatch.setattr(command, "connect_cluster", lambda stack: contextlib.nullcontext(live))
+        monkeypatch.setattr(command, "update_stack", lambda *_: 0)
+        assert command.main(["--kube-context=test", "--preview-only", *flags]) == 0
+        config = yaml.safe_load((home / "platform/stacks/Pulumi.dev.yaml").read_text())["config"]
+        keys = ("observabilityEnabled", "observabilityLabels", "functionPrometheusUri")
+        return [config.get(f"knative-lambda:{key}") for key in keys]
+
+    return preview
+
+
+def test_prometheus_is_connected_once_it_would_scrape_the_environment(preview):
+    assert preview([]) == ["false", None, None]
+    assert preview([SELECTORS | {"podMonitorNamespaceSelector": None}]) == ["false", None, None]
+    assert preview([SELECTORS]) == ["true", "release=main", "http://prometheus-operated.metrics.svc:9090"]
+
+
+def test_prometheus_is_only_suggested_if_monitoring_is_turned_off(preview, capsys):
+    assert preview([SELECTORS], "--config=observabilityEnabled=false") == ["false", None, None]
+    flags = "".join(capsys.readouterr()).partition("To connect it, add ")[2].splitlines()[0].split()
+    assert preview([SELECTORS], *flags)[:2] == ["true", "release=main"]

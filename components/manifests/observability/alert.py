@@ -18,6 +18,13 @@ NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
 GET: Final = "kn-lambda {{ if $labels.name }}describe {{ $labels.name }}{{ else }}ls{{ end }}"
 """The command that diagnoses that function."""
+_TENANT: Final = '{{ reReplaceAll "([.][.]|/).*" "" $labels.name }}'
+_STAGE: Final = (
+    '{{ with $labels.name }}{{ if match "[.][.]" . }}{{ reReplaceAll ".*[.][.]|/.*" "" . }}'
+    "{{ else }}production{{ end }}{{ end }}"
+)
+"""Parts of a full name such as `acme..staging/api`. Prometheus omits a label that is empty."""
+_CONSOLE_PAGE: Final = "{{ with $labels.name }}functions/{{ . }}{{ else }}platform{{ end }}"
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -57,10 +64,14 @@ class Alert:
                 "severity": self.severity,
                 "platform": "knative-lambda",
                 "environment": scope.environment,
+                "namespace": scope.namespace,  # kube-prometheus-stack groups and inhibits by it.
+                "tenant": _TENANT,
+                "stage": _STAGE,
             },
             "annotations": {
                 # Include the command in the summary, because pagers show little else.
                 "summary": f"{self.summary} Next: {self.command}" if self.command else self.summary,
                 "runbook_url": f"{scope.runbook}#{self.name.lower()}",
+                **({"console_url": f"{scope.console_url}/{_CONSOLE_PAGE}"} if scope.console_url else {}),
             },
         }

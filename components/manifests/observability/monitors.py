@@ -34,7 +34,7 @@ FUNCTION_METRICS: Final = "knative_lambda_function_"
 """Prefix of functions' metrics."""
 
 FUNCTION_SAMPLES: Final = 100
-"""Maximum number of series per function instance. The wrapper has about 20, and one per type of error."""
+"""Maximum number of series per function instance. The wrapper has about 70, and one per type of error."""
 
 _QUEUE_FAMILIES: Final = ["queue_coarse_metrics", "queue_consumer_count"]
 

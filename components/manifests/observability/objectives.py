@@ -168,7 +168,10 @@ def requests(window: str) -> str:
 def calls_rule(scope: Scope) -> Manifest:
     """Return the rule that records functions' invocations, because instances are short-lived."""
     calls = scope.ours("knative_lambda_function_invocations_total")
-    return {"record": CALLS, "expr": increase_from_zero(calls, "5m", "namespace", "function", "status")}
+    return {
+        "record": CALLS,
+        "expr": increase_from_zero(calls, "5m", "namespace", "function", "name", "status"),
+    }
 
 
 @as_list

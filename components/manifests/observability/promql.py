@@ -76,6 +76,8 @@ class Scope:
     """Whether the platform's own handler receives dead letters."""
     runbook: str = "docs/operations.md"
     """File or URL of the runbook page. Its headings are the alerts' names."""
+    console_url: str = ""
+    """URL of the console. Empty if it is not published."""
 
     def ours(self, metric: str, *matchers: str) -> str:
         """Return a selector of series in the environment's namespace."""
@@ -233,7 +235,8 @@ def increase_from_zero(series: str, window: str, *by: str) -> str:
     `increase` starts at the first scraped value. It would miss a function that starts, is invoked and exits
     between two scrapes. Restarts within a pod may hide part of the increase.
     """
-    peak, before = f"max_over_time({series}[{window}])", f"{series} offset {window}"
+    # A plain offset finds nothing after a failed scrape, so the pod's whole lifetime would count again.
+    peak, before = f"max_over_time({series}[{window}])", f"last_over_time({series}[5m] offset {window})"
     return total(f"clamp_min({peak} - ({before} or {peak} * 0), 0)", *by)
 
 

@@ -65,9 +65,9 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     age = f"time() - {scope.ours('kube_job_status_start_time', BUILD_JOBS)}"
     yield Alert(
         name="BuildJobStuck",
-        when=f"max({age} and on (job_name) ({active} > 0)) > {_STUCK_SECONDS}",
+        when=f"max by (job_name) ({age} and on (job_name) ({active} > 0)) > {_STUCK_SECONDS}",
         lasts="1m",
-        summary="A build has been running for {{ $value | humanizeDuration }}.",
+        summary="The build {{ $labels.job_name }} has been running for {{ $value | humanizeDuration }}.",
         command=scope.kubectl("describe pods -l app.kubernetes.io/component=build"),
     )
     yield Alert(

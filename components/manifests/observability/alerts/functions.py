@@ -116,8 +116,9 @@ def alerts(scope: Scope) -> Iterator[Alert]:
 
 
 def several_fail(scope: Scope, window: str) -> str:
-    """Return a condition: invocations of more than two functions failed within the window."""
-    failed = f"max_over_time({scope.service('knative_lambda_failed_calls')}[{window}])"
+    """Return a condition: invocations of more than two production functions failed within the window."""
+    in_production = scope.service("knative_lambda_failed_calls", 'name!~".*[.][.].*"')
+    failed = f"max_over_time({in_production}[{window}])"
     return f"count(max by (function) ({failed}) >= {_MIN_FAILURES}) >= {_MIN_FAILING_FUNCTIONS}"
 
 

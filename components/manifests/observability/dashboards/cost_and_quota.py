@@ -64,7 +64,7 @@ def _costs(scope: Scope) -> Iterator[Panel]:
         "control planes of Kubernetes and Knative."
     )
     yield stat("Projected monthly cost", month, description, unit="currencyUSD", width=4)
-    per_call = f"1000 * avg_over_time({hourly(scope, FUNCTION_PODS)}[1h:5m])"
+    per_call = f"1000 * avg_over_time(({hourly(scope, FUNCTION_PODS)} or vector(0))[1h:30s])"
     calls = f"sum(sum_over_time({scope.ours(CALLS)}[1h:5m]))"
     yield stat("Cost per 1,000 invocations", f"{per_call} / ({calls} > 0)", unit="currencyUSD", width=4)
     parts = {part: f"{hourly(scope, pods)} or vector(0)" for part, pods in PARTS.items()}

@@ -50,7 +50,7 @@ def _status(scope: Scope) -> Iterator[Panel]:
         "Alerts that are firing. For each alert's summary and suggested command, see Alerting > Alert rules."
     )
     yield graph("Alerts", alerts, description, kind="table", width=24)
-    yield stat("Pods up", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True, width=3)
+    yield stat("Pods up", f"sum({scope.service('up')}) or vector(0)", steps=(1,), good_above=True, width=3)
     yield stat("Events", rate(scope.service(EVENTS), "5m"), unit="reqps", width=3)
     failing = share(rate(scope.service(EVENTS, FAILED), "5m"), rate(scope.service(EVENTS, ACCEPTED), "5m"))
     yield stat(

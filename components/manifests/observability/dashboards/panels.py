@@ -69,6 +69,8 @@ class Panel:
     """Whether high values are good. The colours are then reversed."""
     stacked: bool = False
     source: str = PROMETHEUS
+    link: str = ""
+    """URL that a series links to. It may contain `${__field.labels.NAME}`."""
 
 
 def graph(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
@@ -108,6 +110,8 @@ class Dashboard:
     rows: tuple[Row, ...]
     inputs: dict[str, tuple[str, str]] = field(default_factory=dict)
     """Dashboard variables that users can adjust, mapped to their label and default value."""
+    selectors: dict[str, tuple[str, str]] = field(default_factory=dict)
+    """Drop-down variables, mapped to their query and to the pattern that extracts an option."""
 
 
 def dashboard(environment: str, definition: Dashboard) -> Manifest:
@@ -129,7 +133,13 @@ def dashboard(environment: str, definition: Dashboard) -> Manifest:
         "graphTooltip": 1,
         "links": [{**_DASHBOARD_LINKS, "tags": tags}],
         "annotations": {"list": []},
-        "templating": {"list": [*map(_datasource, sources), *_inputs(definition.inputs)]},
+        "templating": {
+            "list": [
+                *map(_datasource, sources),
+                *_inputs(definition.inputs),
+                *_selectors(definition.selectors),
+            ]
+        },
         "panels": panels,
     }
 
@@ -170,6 +180,25 @@ def _inputs(inputs: dict[str, tuple[str, str]]) -> list[Manifest]:
     ]
 
 
+def _selectors(selectors: dict[str, tuple[str, str]]) -> list[Manifest]:
+    return [
+        {
+            "name": name,
+            "label": name.capitalize(),
+            "type": "query",
+            "datasource": {"type": PROMETHEUS, "uid": DATASOURCES[PROMETHEUS]},
+            "query": query,
+            "regex": f"/{pattern}/",
+            "includeAll": True,
+            "allValue": ".*",
+            "current": {"selected": True, "text": "All", "value": "$__all"},
+            "refresh": 2,  # when the time range changes
+            "sort": 1,
+        }
+        for name, (query, pattern) in selectors.items()
+    ]
+
+
 def _layout_panels(rows: Sequence[Row]) -> Iterator[Manifest]:
     """Yield the panels with their grid positions, from top to bottom."""
     ids, top = count(1), 0
@@ -206,7 +235,7 @@ def _target(panel: Panel, source: Manifest, query: Query, name: str) -> Manifest
     target: Manifest = {"refId": name, "datasource": source, "expr": query.expr}
     if panel.source == LOKI:
         return {**target, "queryType": "range"}
-    is_instant = panel.kind in ("bargauge", "table")
+    is_instant = panel.kind != "timeseries"  # A range would show the last value from before an outage.
     shape = {
         "format": "table" if panel.kind == "table" else "time_series",
         "instant": is_instant,
@@ -222,6 +251,7 @@ def _field_config(panel: Panel) -> Manifest:
         "color": {"mode": "thresholds" if panel.steps and panel.kind != "timeseries" else "palette-classic"},
         "thresholds": {"mode": "absolute", "steps": _steps(panel)},
         "custom": _drawing(panel),
+        "links": [{"title": "Open in the console", "url": panel.link}] if panel.link else None,
     }
     return {"defaults": {key: value for key, value in defaults.items() if value is not None}, "overrides": []}
 
@@ -252,7 +282,7 @@ def _drawing(panel: Panel) -> Manifest | None:
 def _options(panel: Panel) -> dict[str, Any]:
     last = {"calcs": ["lastNotNull"], "fields": "", "values": False}
     options: dict[str, dict[str, Any]] = {
-        "stat": {"reduceOptions": last, "colorMode": "value", "graphMode": "area", "textMode": "auto"},
+        "stat": {"reduceOptions": last, "colorMode": "value", "graphMode": "none", "textMode": "auto"},
         "bargauge": {"reduceOptions": last, "displayMode": "gradient", "orientation": "horizontal"},
         "timeseries": {
             "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True, "calcs": []},

@@ -24,12 +24,15 @@ def quantiles(buckets: str, window: str, *levels: float) -> dict[str, str]:
     return {f"p{100 * level:g}": quantile(level, buckets, window) for level in levels}
 
 
-def logs(scope: Scope, pods: str, subject: str, *, message: str = "msg") -> tuple[Panel, Panel]:
+def logs(
+    scope: Scope, pods: str, subject: str, *, message: str = "msg", filters: str = ""
+) -> tuple[Panel, Panel]:
     """Return panels of the pods' warnings and errors: counted by message, and line by line.
 
-    `message` is the field of the JSON line (docs/operations/logs-and-traces.md) with the message.
+    `message` is the field of the JSON line (docs/operations/logs-and-traces.md) with the message. `filters`
+    are further stages of the query.
     """
-    problem_lines = f'{lines(scope.namespace, pods)} | json | level=~"warn|warning|error|critical"'
+    problem_lines = f'{lines(scope.namespace, pods)}{filters} | json | level=~"warn|warning|error|critical"'
     counted = {
         f"{{{{level}}}}: {{{{{message}}}}}": total(
             f"count_over_time({problem_lines} [$__auto])", "level", message

@@ -252,7 +252,8 @@
     kube_job_status_start_time{$ours,job_name="kaniko-build-a-b-1"}: 0x60
     kube_job_status_active{$ours,job_name="kaniko-build-a-b-1"}: (0|1)x60
   at: 22m
-  fires: ["A build has been running for 22m 0s."]
+  labels: {job_name: kaniko-build-a-b-1}
+  fires: ["The build kaniko-build-a-b-1 has been running for 22m 0s."]
 - alert: BuildsNearLimit
   case: five builds run, and there is room for five
   series:

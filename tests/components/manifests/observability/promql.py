@@ -6,7 +6,14 @@ from typing import Any, NamedTuple
 
 import promql_parser
 
-GRAFANA = {"$__rate_interval": "5m", "$__auto": "5m", "$core_hour": "1", "$gib_hour": "1"}
+GRAFANA = {
+    "$tenant": ".*",
+    "$function": ".*",
+    "$__rate_interval": "5m",
+    "$__auto": "5m",
+    "$core_hour": "1",
+    "$gib_hour": "1",
+}
 """Values for the variables that Grafana substitutes."""
 OPERATORS = {"MatchOp.Equal": "=", "MatchOp.NotEqual": "!=", "MatchOp.Re": "=~", "MatchOp.NotRe": "!~"}
 

@@ -1,5 +1,6 @@
 """Tests that alerts fire as alerts.yaml specifies and use the stack's settings."""
 
+import dataclasses
 import re
 from pathlib import Path
 from string import Template
@@ -7,6 +8,8 @@ from string import Template
 import pytest
 import yaml
 
+from components.manifests.observability.alert import Alert
+from components.manifests.observability.alerts.functions import several_fail
 from components.manifests.observability.prometheus_rules import groups
 from tests.components.examples import SCOPE
 from tests.components.manifest_assertions import that
@@ -51,7 +54,9 @@ def expanded(series):
 def for_promtool(case, severity):
     step, begins, ends = (int(case.get(key, "1m").removesuffix("m")) for key in ("interval", "at", "ends"))
     labels = {"severity": severity, "platform": "knative-lambda", "environment": "dev"}
-    labels |= case.get("labels", {})
+    labels |= {"namespace": SCOPE.namespace} | case.get("labels", {})
+    if "name" in labels:
+        labels = {"tenant": labels["name"].partition("/")[0], "stage": "production"} | labels
     texts = [text + (f" Next: {case['next']}" if "next" in case else "") for text in case["fires"]]
     firing = [{"exp_labels": labels, "exp_annotations": {"summary": text}} for text in texts]
     looks = {begins - step: [], begins: firing} if firing else {begins: [], 2 * begins: []}
@@ -138,3 +143,36 @@ def test_suggested_grep_patterns_exist_in_source():
 
     assert searched
     assert [text for text in searched if text not in source] == []
+
+
+@pytest.mark.parametrize(
+    ("labels", "page"),
+    [
+        ({"name": "acme.io/a.b", "tenant": "acme.io", "stage": "production"}, "functions/acme.io/a.b"),
+        ({"name": "acme.io..pr-7/api", "tenant": "acme.io", "stage": "pr-7"}, "functions/acme.io..pr-7/api"),
+        ({}, "platform"),
+    ],
+)
+def test_alert_has_routing_labels_and_a_link(promtool, labels, page):
+    scope = dataclasses.replace(SCOPE, console_url="https://lambda.test/console")
+    rule = Alert(name="Down", when="up", lasts="0m", summary="It is down.").rule(scope)
+    constant = {name: value for name, value in rule["labels"].items() if "{{" not in value}
+    annotations = rule["annotations"] | {"console_url": f"{scope.console_url}/{page}"}
+    expected = {
+        "alertname": "Down",
+        "eval_time": "1m",
+        "exp_alerts": [{"exp_labels": constant | labels, "exp_annotations": annotations}],
+    }
+    promtool(
+        [rule],
+        promtool_case({f'up{{name="{labels.get("name", "")}"}}': "1x2"}) | {"alert_rule_test": [expected]},
+    )
+
+
+def test_stages_of_one_function_are_no_widespread_failure(promtool):
+    names = ("a/f", "a..staging/f", "a..pr-1/f")
+    series = {
+        SCOPE.service("knative_lambda_failed_calls", f'name="{name}",function="{name}"'): "9x5"
+        for name in names
+    }
+    promtool([], promtool_case(series, (several_fail(SCOPE, "5m"), 4, {})))

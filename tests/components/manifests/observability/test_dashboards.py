@@ -146,10 +146,50 @@ def test_every_panel_returns_data(promtool, service_series, function_series):
     input_series |= scraped(
         {"builds_total": service_series["builds_total"]}, "1+20x120", **service
     )  # not all fail
-    input_series |= scraped(function_series, "1+1x120", function="lambda-a-b", pod="old")
-    input_series |= scraped(function_series, "_x60 1+1x60", function="lambda-a-b", pod="young")
+    input_series |= scraped(function_series, "1+1x120", function="lambda-a-b", name="a/b", pod="old")
+    input_series |= scraped(function_series, "_x60 1+1x60", function="lambda-a-b", name="a/b", pod="young")
+    input_series |= scraped({"up": [{}]}, "1x120", name="a/b", pod=PODS.split()[1])
     queries = [
         substitute_variables(query) for _, source, query in dashboard_queries() if source != panels.LOKI
     ]
     asked = [(f"count({query}) > bool 0", 110, {"{}": 1}) for query in queries]
     promtool(groups(SCOPE)[0]["rules"], promtool_case(input_series, *asked))
+
+
+def test_numbers_are_right_for_rare_invocations_and_outages(promtool):
+    pod = {"namespace": SCOPE.namespace, "pod": "lambda-a-f-00001-deployment-x"}
+
+    def own(metric, name="a/f", **labels):
+        return format_series(f"knative_lambda_function_{metric}", {**pod, "name": name, **labels})
+
+    def case(title, series, minute, expected):
+        query = next(query for where, _, query in dashboard_queries() if title in where)
+        for name, value in {"$tenant": "a", "$function": "f", "$core_hour": "1", "$gib_hour": "0"}.items():
+            query = query.replace(name, value)
+        return promtool_case(
+            series, (f"abs(sum({query}) - {expected}) <= bool {expected / 100}", minute, {"{}": 1})
+        )
+
+    once = "_x9 1 1 1 stale"  # The pod lives for three minutes, and was invoked before its first scrape.
+    running = {format_series("kube_pod_status_phase", pod | {"phase": "Running"}): once} | {
+        format_series("kube_pod_container_resource_requests", pod | {"resource": name}): once
+        for name in ("cpu", "memory")
+    }
+    promtool(
+        groups(SCOPE)[0]["rules"][:1],
+        case("Pods up", {SCOPE.service("up"): "1x9 stale"}, 50, 0),
+        case(
+            "p95 latency (", {own("duration_seconds_bucket", le=le): once for le in ("1", "+Inf")}, 11, 0.95
+        ),
+        case(
+            "functions: Errors by type",
+            {own("errors_total", name): once for name in ("a/f", "a/g", "ab/f")},
+            11,
+            1 / 300,
+        ),
+        case("Invocations (top", {own("invocations_total"): "86400+60x9 stale 87060+60x9"}, 15, 1.2),
+        case("Cost per 1,000", {own("invocations_total"): once, **running}, 59, 50),
+    )
+    assert all(
+        panel["targets"][0]["instant"] for panel in shown(MODELS["overview"]) if panel["type"] == "stat"
+    )

@@ -22,13 +22,13 @@ RULES = [rule for group in groups(SCOPE) for rule in group["rules"]]
 PANELS = [query for _, source, query in dashboard_queries() if source != LOKI]
 QUERIES = [rule["expr"] for rule in RULES] + PANELS
 RECORDED = [rule["record"] for rule in RULES if "record" in rule]
-NOT_SCRAPED = FOREIGN | {name: {"namespace", "slo", "function", "status"} for name in RECORDED}
+NOT_SCRAPED = FOREIGN | {name: {"namespace", "slo", "function", "name", "status"} for name in RECORDED}
 OURS = 'namespace="knative-lambda-dev"'
 
 
 def check_exposed(selector, series, job):
     """Assert that the selector matches one of the job's series and that each named value occurs."""
-    target = {"namespace": "knative-lambda-dev", "job": job, "pod": "p"}
+    target = {"namespace": "knative-lambda-dev", "job": job, "pod": "p", "name": "a/b"}
     assert any(selector.takes(each | target) for each in series), f"nobody exposes {selector}"
     for label, operator, value in (each for each in selector.matchers if each.label not in TARGET_LABELS):
         for named in re.split(r"\|(?![^(]*\))", value) if "~" in operator else [re.escape(value)]:
