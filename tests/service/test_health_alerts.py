@@ -67,8 +67,8 @@ class Owner:
 
 @pytest.fixture
 async def owner(make, program, monkeypatch):
-    monkeypatch.setattr("automation.dead_letters.counts._WAIT_SECONDS", 60)
-    monkeypatch.setattr("automation.status.backlogs.READ_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr("automation.dead_letters.counts._WAIT_SECONDS", 60)  # real time: a socket
+    monkeypatch.setattr("automation.status.backlogs.READ_TIMEOUT_SECONDS", 60)  # real time: a socket
     world = make(dead_letters_url=program.url, holder="rights=deploy,operate")
     await world.deploy()
     yield (owner := Owner(world))
