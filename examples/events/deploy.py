@@ -59,7 +59,7 @@ class Platform:
         return self._request(self.api_url + path, self.authorization)
 
     def _request(self, url: str, headers: dict[str, str], body: bytes | None = None) -> Any:
-        request = urllib.request.Request(url, body, headers)  # noqa: S310 - the platform's own URLs
+        request = urllib.request.Request(url, body, headers)
         for _ in poll(f"{url} to accept a request"):
             try:
                 with self.http.open(request, timeout=60) as response:
