@@ -107,6 +107,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
         # `localhost` means each node, as for the in-cluster registry, and not this machine.
         has_image=(lambda image: None) if settings.registry.startswith("localhost:") else registry.has_image,
         jobs=frozenset,
+        awaited=lambda function: frozenset(),  # Without their revisions, runs continue on the newest one.
     )
 
     def plan_function(function: FunctionId) -> dict[str, Any] | None:

@@ -191,8 +191,9 @@ class FailureCountsJson(TypedDict, total=False):
 
 
 class LastReleaseJson(TypedDict, total=False):
-    """The release that last changed a listed function, if any."""
+    """The application of a listed function, and the release that last changed it, if any."""
 
+    application: str
     last_release: ReleaseJson
 
 
@@ -211,7 +212,6 @@ class FunctionSummaryJson(FunctionIdJson, QuotaUsageJson, FailureCountsJson, Las
     deployed: LatestDeploymentJson | None
     parked: PendingChangeJson | None
     desired_at: str | None
-    application: NotRequired[str]
     secrets: NotRequired[list[str]]
     runtime: NotRequired[str]
 

@@ -1,5 +1,6 @@
 """Tracks who requested a deployment and why. The rollout may happen later, after the image is built."""
 
+import datetime
 from dataclasses import replace
 from typing import Final
 
@@ -13,6 +14,7 @@ from automation.functions.inputs import EventInput
 from automation.functions.state import (
     Author,
     FunctionState,
+    ReleaseAttempt,
 )
 
 MAX_REASON_CHARACTERS: Final = 256
@@ -42,6 +44,8 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
             requester = requester if isinstance(request.event, BuildComplete) else _author(request)
         if requester:
             authors[deployment.number] = replace(requester, revision=deployment.number)
+            if state.release_attempt and state.release_attempt.release == requester.release:
+                state = replace(state, release_attempt=None)
     live_keys: set[int | str] = {earlier.number for earlier in state.previous}
     live_keys |= {deployment.number} if deployment else set()
     live_keys |= {build.build_id} if build else set()
@@ -51,6 +55,17 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
         if key in live_keys and (author.name or author.commit or author.release or author.upgrade)
     )
     return state if retained == state.authors else replace(state, authors=retained)
+
+
+def with_release_attempt(state: FunctionState, request: EventInput, now: datetime.datetime) -> FunctionState:
+    """Return the state with the release of a request that changes the function, if it has one."""
+    author, code = _author(request), request.build.content_hash if request.build else ""
+    if author.release is None:
+        return state
+    attempt = ReleaseAttempt(
+        release=author.release, event_id=request.event.meta.id, content_hash=code, by=author.name, at=now
+    )
+    return replace(state, release_attempt=attempt)
 
 
 def author_of(state: FunctionState, request: EventInput) -> Author | None:

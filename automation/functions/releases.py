@@ -93,7 +93,7 @@ def _find_changes(state: FunctionState) -> dict[str, _Change]:
 
 
 def _find_attempts(state: FunctionState) -> Iterator[_Change]:
-    """Yield the changes that have not led to a revision: the latest build, replay test and gated change."""
+    """Yield the changes that have not led to a revision: the latest build, replay test and request."""
     build, test = state.build, state.replay_test
     attempts = []
     outcome: ChangeState
@@ -113,10 +113,12 @@ def _find_attempts(state: FunctionState) -> Iterator[_Change]:
                 "pending" if test.is_open else "cancelled",
             )
         )
-    if gated := state.gated_release:
-        is_pending = state.pending_approval and state.pending_approval.id == gated.event_id
-        author = Author(name=gated.by, release=gated.release)
-        attempts.append((author, gated.content_hash, gated.at, "pending" if is_pending else "cancelled"))
+    if last := state.release_attempt:
+        is_pending = state.pending_approval and state.pending_approval.id == last.event_id
+        known = (author.release for author in (*state.authors, *(attempt[0] for attempt in attempts)))
+        if is_pending or last.release not in known:
+            author = Author(name=last.by, release=last.release)
+            attempts.append((author, last.content_hash, last.at, "pending" if is_pending else "cancelled"))
     for author, code, at, outcome in attempts:
         if author.release:
             # A rollback to the running revision cancels a build, and discards a replay test or an approval.

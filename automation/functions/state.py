@@ -229,10 +229,10 @@ class Author:
 
 
 @dataclass(frozen=True, kw_only=True)
-class GatedRelease:
-    """A release's change that has met an approval gate.
+class ReleaseAttempt:
+    """A release's change that has not led to a revision.
 
-    It outlives the pending approval, so that a rollback of the latest release never selects an older one.
+    It outlives its build or approval, so that a rollback of the latest release never selects an older one.
     """
 
     release: Release
@@ -581,8 +581,8 @@ class FunctionState:
     """The tool that declares the function, according to the last deployment with code or an image."""
     application: str = ""
     """ID of the application that declares the function. Empty if no deployment has named one."""
-    gated_release: GatedRelease | None = None
-    """The last release whose change had to wait for approval, unless that change has been applied."""
+    release_attempt: ReleaseAttempt | None = None
+    """The last release that has requested a change, until it has led to a revision."""
 
     @property
     def spec(self) -> Spec:

@@ -17,7 +17,7 @@ from automation.events.model import (
     Reply,
 )
 from automation.functions import access, spec_changes
-from automation.functions.authors import MAX_REASON_CHARACTERS, with_author
+from automation.functions.authors import MAX_REASON_CHARACTERS, with_author, with_release_attempt
 from automation.functions.commands import ApplyStack, Command, RemoveContexts
 from automation.functions.duplicates import SUPERSEDED, record_handled
 from automation.functions.inputs import EventInput, Input, ReplayTestEnded, RolloutObserved
@@ -148,6 +148,8 @@ class Transition:
         If this transition ends a build, the build's context is removed.
         """
         meta, reason = self.meta, self.reason
+        if reply.status != "skipped":
+            state = with_release_attempt(state, self.request, self.now)
         state = with_author(self.state, access.with_withdrawal(state), self.request)
         event, replay_test = self.request.event, state.replay_test
         deploys = state.deployment != self.state.deployment and not isinstance(event, FunctionRestart)
@@ -159,8 +161,6 @@ class Transition:
             )
         if isinstance(event, FunctionDeploy) and event.release:  # Earlier releases ignore that field.
             reply = replace(reply, fields={**reply.fields, "release": event.release.id})
-            if state.gated_release and state.gated_release.event_id == meta.id:
-                state = replace(state, gated_release=None)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
         handled.append(replace(self._handled(meta, reply.status), fields=reply.fields, reason=reason))
         recorded = record_handled(state, handled, self.now)

@@ -30,6 +30,7 @@ from automation.events.model import (
 from automation.function_stacks import records
 from automation.functions import access, approval_policy, plan_ids, replay_tests, replies, upgrades
 from automation.functions.approval_policy import ApprovalOutcome
+from automation.functions.authors import with_release_attempt
 from automation.functions.build_forecast import after_build
 from automation.functions.commands import ApplyStack, SendReply
 from automation.functions.description import describe_rollout
@@ -41,7 +42,7 @@ from automation.functions.plan_permissions import Permission
 from automation.functions.plan_summary import SummaryLine, is_upgrade_only, list_next_times, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import FunctionState, GatedRelease
+from automation.functions.state import FunctionState
 from automation.functions.state_machine import decide
 from automation.invocations.job_runs import max_concurrent_jobs
 from automation.plans.approval_gate_tracker import ApprovalGates
@@ -410,12 +411,8 @@ def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
     message = f"{pending.type} {pending.id}: pending approval"
     state = upgrades.yield_to(event, before, now)
     apply = ApplyStack(message=message, records=state == before)
-    if isinstance(event, FunctionDeploy) and event.release and pending.id == meta.id:
-        code = planned.context.build.content_hash if planned.context else ""
-        gated = GatedRelease(
-            release=event.release, event_id=pending.id, content_hash=code, by=pending.by, at=now
-        )
-        state = replace(state, gated_release=gated)
+    if pending.id == meta.id:
+        state = with_release_attempt(state, planned.request, now)
     return Decision(replace(state, pending_approval=pending), (apply, send_reply))
 
 
