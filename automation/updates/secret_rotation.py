@@ -364,6 +364,8 @@ class SecretRotation:
         failure = rollouts.start_failure(state, restart.revision)
         if failure is None:
             return restart
+        if not failure and state.aborted_deployment:  # The rollback from it has the new value.
+            restart = replace(restart, revision=state.deployment.number)
         if failure and not state.has_run(state.applied):  # It would fail with any value.
             restart = replace(restart, was_failing=True)
         return replace(restart, result=Result.FAILED if failure else Result.READY, message=failure)
