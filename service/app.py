@@ -147,6 +147,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         settings.api_tokens_file,
         automation.stored_tokens,
         deploy_manages_tokens=settings.deploy_manages_tokens,
+        allows_user_tokens=bool(settings.identity and settings.identity.tokens),
     )
     automation.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
@@ -335,6 +336,11 @@ def _create_user_endpoints(
         subscribers=automation.subscribers,
         custom_events=automation.custom_events,
         secrets=automation.secrets,
+        issue_token=functools.partial(
+            token_endpoints.issue_token,
+            stored_tokens=automation.stored_tokens,
+            audit_log=automation.audit_log,
+        ),
         stage_expiries=deps.stage_expiries,
         invoker=automation.invoker,
         check_drift=automation.check_drift,

@@ -2610,6 +2610,7 @@ components:
         rights: {type: array, minItems: 1, items: {type: string, enum: [read, operate, deploy, approve, data, tokens]}}
         tenant: {anyOf: [{type: string}, {type: 'null'}], description: "A tenant, `TENANT..STAGE` or `TENANT..PREFIX*`. The default is that of the request's token."}
         temporary_only: {type: boolean, description: Limits the token to temporary stages. It is always true if the request's token has that limit.}
+        ttl_seconds: {type: integer, minimum: 1, maximum: 315360000, description: The time after which the token expires. It never expires later than the request's token.}
       required: [name, rights]
       additionalProperties: false
     Token:
@@ -2623,6 +2624,7 @@ components:
         created_by: {type: string}
         creator_id: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the creator. Null for a token of the stack and for an unknown creator.}
         created_at: {type: string, format: date-time}
+        expires_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         valid: {type: boolean, description: Whether the token is accepted. Absent when it is created.}
         creator_problem: {anyOf: [{type: string}, {type: 'null'}], description: Why the token has no valid creator. Absent when it is created.}
         revoked_with: {type: array, items: {$ref: '#/components/schemas/Token'}, description: The tokens that a revocation also revokes.}

@@ -326,6 +326,7 @@ CONTROL_PLANE_ROUTES: Final = (
         scope=TenantScope.PATH,
         in_browsers=True,
     ),
+    *_routes(READ, "GET /console/token", "POST /console/token", scope=TenantScope.FILTERED, in_browsers=True),
     *_routes(READ, "GET /console/platform", scope=TenantScope.DENIED, in_browsers=True),
     *_routes(
         OPERATE,

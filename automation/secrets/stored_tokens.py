@@ -8,10 +8,11 @@ accepts these tokens.
 
 import asyncio
 import contextlib
+import datetime
 import json
 import math
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
@@ -26,7 +27,11 @@ CACHE_SECONDS: Final = 2.0
 MIN_READ_INTERVAL_SECONDS: Final = 0.25
 """Minimum time between reads, because anyone can cause one by sending an unknown token."""
 MAX_TOKENS: Final = 1500
-"""The largest tokens take 690 bytes each, and a ConfigMap holds 1 MiB."""
+"""The largest tokens without an expiry take 690 bytes each."""
+MAX_DOCUMENT_BYTES: Final = 1023 * 1024
+"""A ConfigMap holds 1 MiB."""
+_RESTRICTIONS: Final = ("temporary_only", "expires_at", "user_names")
+"""Fields that are stored only if they are set, because earlier releases reject a token that has them."""
 _MAX_WRITE_ATTEMPTS: Final = 5
 _CREATORS: Final = "creators"
 """The document's entry with the creator of each token, by the token's ID."""
@@ -63,21 +68,48 @@ class StoredToken:
     created_at: str
     temporary_only: bool = False
     """Whether the token may change only temporary stages."""
+    expires_at: str = ""
+    """Empty if the token does not expire. It is never later than the creator's."""
+    user_names: Sequence[str] = ()
+    """All names of the SSO user who created the token, if one did."""
     creator: str = ""
     """The ID of the stored token that created this one, or the fingerprint of the stack's token.
 
-    It is empty if an earlier release created the token.
+    It is empty if an SSO user or an earlier release created the token.
     """
 
     @property
     def has_stored_creator(self) -> bool:
-        """Whether another stored token created this one. Only their names contain a slash."""
-        return "/" in self.created_by
+        """Whether another stored token created this one. No name in the stack contains a slash."""
+        return "/" in self.created_by and not self.user_names
 
     @property
     def full_name(self) -> str:
         """The name with the issuer's, so that nobody can create a token with the name of someone else."""
         return f"{self.issuer}/{self.name}"
+
+    def has_expired(self, now: datetime.datetime) -> bool:
+        """Return whether the token has expired. An unreadable time must not affect other tokens."""
+        try:
+            return self.expires_at != "" and datetime.datetime.fromisoformat(self.expires_at) <= now
+        except (TypeError, ValueError):
+            return True
+
+    def replaces(self, other: "StoredToken") -> bool:
+        """Return whether both tokens belong to one SSO user, who could otherwise use up the limit."""
+        return bool(self.user_names and other.user_names) and (self.issuer, self.tenant) == (
+            other.issuer,
+            other.tenant,
+        )
+
+    def to_record(self) -> dict[str, Any]:
+        """Return the token's entry in the document."""
+        fields = vars(self).items()
+        return {
+            name: value
+            for name, value in fields
+            if name != "creator" and (value or name not in _RESTRICTIONS)
+        }
 
 
 def parse_tokens(document: str) -> dict[str, StoredToken]:
@@ -117,6 +149,10 @@ class StoredTokens:
         """The tokens by ID, as last read. Call `load` first."""
         return self._tokens
 
+    def now(self) -> datetime.datetime:
+        """Return the time by which tokens expire."""
+        return self._system.now()
+
     async def load(self, token_id: str) -> None:
         """Update the cache if it is old or lacks a token. Raises PlatformError, and never uses old data."""
         now = self._system.monotonic()
@@ -134,13 +170,17 @@ class StoredTokens:
             await self._wait_for(self._start_reading())
 
     async def read_all(self) -> Mapping[str, StoredToken]:
-        """Return the current tokens by ID. Raises PlatformError."""
-        return await self._threads.run(lambda: parse_tokens(self._storage.read()[0]), requester())
+        """Return the tokens that have not expired, by ID. Raises PlatformError."""
+        tokens = await self._threads.run(lambda: parse_tokens(self._storage.read()[0]), requester())
+        return {key: token for key, token in tokens.items() if not token.has_expired(self.now())}
 
     async def add(self, token: StoredToken, *, dry_run: bool = False) -> None:
-        """Store a token. Raises InvalidEvent if a limit is reached, or another PlatformError."""
+        """Store a token, and delete expired ones. Raises PlatformError, also if a limit is reached."""
 
         def add_record(records: dict[str, Any], creators: dict[str, str]) -> None:
+            for other in _to_tokens(records, creators).values():
+                if other.has_expired(self.now()) or token.replaces(other):
+                    del records[other.id]
             if token.has_stored_creator and token.creator not in records:
                 raise InvalidEvent(f"{token.created_by} has been revoked, so it cannot create a token")
             if tenant := stages.owner_of(token.tenant):
@@ -152,10 +192,9 @@ class StoredTokens:
                 raise InvalidEvent(
                     f"the limit of {MAX_TOKENS} tokens per environment is reached; revoke unused tokens"
                 )
-            records[token.id] = record = dict(vars(token))
-            creators[token.id] = record.pop("creator")
-            if not token.temporary_only:
-                del record["temporary_only"]
+            records[token.id], creators[token.id] = token.to_record(), token.creator
+            if len(_format_document(records, creators)) > MAX_DOCUMENT_BYTES:
+                raise InvalidEvent("the environment's token store is full; revoke unused tokens")
 
         await self._update(add_record, dry_run=dry_run)
 

@@ -132,6 +132,8 @@ class IdentitySettings(Group):
     Type: JSON object.
     Default: required with `identityTenantClaim`.
     """
+    tokens: bool = setting(values.flag, False, variable="IDENTITY_TOKENS")
+    """Whether SSO users can create an API token of at most 12 hours in the console."""
     sign_out: str = setting(_address(is_sign_out, SIGN_OUT_ALLOWED), "", variable="IDENTITY_SIGN_OUT")
     """Sign-out URL of the authenticating proxy, such as `/oauth2/sign_out`.
 
@@ -143,7 +145,7 @@ class IdentitySettings(Group):
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete identity provider."""
         required = (self.issuer, self.audience, self.rights)
-        if all(required) or not any((*required, self.sign_out, self.tenant_claim)):
+        if all(required) or not any((*required, self.sign_out, self.tenant_claim, self.tokens)):
             return list(filter(None, [tenant_problem(self.rights, self.tenant_claim, self.tenant_rights)]))
         return [
             "identityIssuer, identityAudience and identityRights must be set together; set all of them "

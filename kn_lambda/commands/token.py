@@ -13,6 +13,7 @@ from kn_lambda.api.targets import describe_scope
 from kn_lambda.config.settings import Settings, resolve_context, resolve_stage
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import Output, sanitize, table
 
 
@@ -23,6 +24,8 @@ def create(args: Namespace, output: Output) -> None:
         body = {"name": args.token_name, "rights": permissions, "tenant": _select_scope(args, service)}
         if args.temporary_only:  # An earlier release rejects the field.
             body["temporary_only"] = True
+        if args.ttl is not None:
+            body["ttl_seconds"] = _parse_ttl(args.ttl)
         token = service.request(
             "POST",
             "/tokens",
@@ -40,6 +43,12 @@ def create(args: Namespace, output: Output) -> None:
     output.info(f"created {_describe(token)}")
     output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {sanitize(token['id'])}")
     output.result(token, sanitize(token["token"]), [token["id"]])
+
+
+def _parse_ttl(text: str) -> int:
+    if text.isdecimal():
+        raise CommandError(f"--ttl {text} has no unit; use a value such as 12h or 90d", Exit.USAGE_ERROR)
+    return int(parse_duration(text))
 
 
 def _find_unapplied_selections(scope: str, settings: Settings) -> Iterator[str]:
@@ -103,10 +112,11 @@ def list_tokens(args: Namespace, output: Output) -> None:
             ",".join(token["rights"]) if token.get("valid", True) else "(not valid)",
             token["created_by"],
             output.age(token["created_at"]),
+            token.get("expires_at") or "never",
         )
         for token in tokens
     ]
-    header = ("ID", "NAME", "TENANT", "PERMISSIONS", "CREATED BY", "CREATED")
+    header = ("ID", "NAME", "TENANT", "PERMISSIONS", "CREATED BY", "CREATED", "EXPIRES")
     output.result(tokens, table(header, rows), [token["id"] for token in tokens])
     if not tokens:
         output.info("no tokens found; tokens in the stack key serviceApiTokens are not listed")
@@ -154,4 +164,5 @@ def revoke(args: Namespace, output: Output) -> None:
 def _describe(token: Mapping[str, Any]) -> str:
     scope = describe_scope(token["tenant"] or "")
     limit = "; temporary stages only" if token.get("temporary_only") else ""
+    limit += f"; expires at {token['expires_at']}" if token.get("expires_at") else ""
     return sanitize(f"the token {token['name']} for {scope} ({', '.join(token['rights'])}{limit})")

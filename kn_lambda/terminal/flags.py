@@ -523,6 +523,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             default=None,
             dest="token_stage",
         ),
+        _flag(
+            "--ttl",
+            "let the token expire after this time, such as 12h or 90d (default: when your token does)",
+            "DURATION",
+            default=None,
+        ),
         _switch("--temporary-only", "let the token change only temporary stages; requires --stage"),
         _dry_run("check that the token can be created without creating it"),
     ),
@@ -668,7 +674,7 @@ EXAMPLES = {
         "secret set --shared WEBHOOK_KEY",
     ),
     "token create": (
-        "token create ci --tenant acme --permissions deploy",
+        "token create ci --tenant acme --permissions deploy --ttl 90d",
         "token create previews --tenant acme --stage 'pr-*' --temporary-only --permissions deploy",
     ),
     "env restore": ("env restore --dry-run", "env restore --from backup.zip"),

@@ -46,6 +46,8 @@ API tokens look different.
 _NAME_CLAIMS: Final = ("email", "preferred_username", "sub")
 """Claims that contain a name of the user. An API token of that user may have the same name."""
 _MAX_NAME_LENGTH: Final = 254
+_ENTRA_VERIFIED: Final = "xms_edov"
+"""Entra ID sends no `email_verified`. This optional claim says that the domain's owner is verified."""
 
 _REASONS: Final = {
     "iss": "it was issued by a different issuer",
@@ -160,7 +162,8 @@ def holder_from_claims(
     An unverified email address may be forged. It grants no permissions and is not used as the name, but it
     still prevents self-approval. Raises NotIdentified.
     """
-    email = str(claims.get("email") or "").lower() if claims.get("email_verified") is True else ""
+    is_verified = claims.get("email_verified", claims.get(_ENTRA_VERIFIED)) is True
+    email = str(claims.get("email") or "").lower() if is_verified else ""
     groups = claims.get("groups")
     names = [EVERYBODY, *(groups if isinstance(groups, list) else [groups])]
     grants = [
@@ -171,6 +174,12 @@ def holder_from_claims(
     name = email or claims["sub"]
     if not grants:
         variable = variable_name(IdentityOptions, "tenant_rights" if tenant else "rights")
+        if claims.get("email") and not is_verified:
+            raise NotIdentified(
+                f"{name} has no permissions: the email address is not verified, and {variable} lists no "
+                "group of this user; have the provider send the claim email_verified, or "
+                f"{_ENTRA_VERIFIED} for Entra ID"
+            )
         raise NotIdentified(
             f"{name} has no permissions: {variable} lists neither the email address nor any group of "
             "this user"

@@ -44,7 +44,9 @@ class Creators:
         in_file: Sequence[Holder],
         stored: Mapping[str, StoredToken],
         deploy_manages_tokens: bool = False,
+        allows_user_tokens: bool = True,
     ) -> None:
+        self._allows_user_tokens = allows_user_tokens
         self._in_file = in_file
         self._stored = stored
         self._deploy_manages_tokens = deploy_manages_tokens
@@ -52,6 +54,8 @@ class Creators:
 
     def resolve(self, token: StoredToken) -> Holder | None:
         """Return a token's holder with its current access, or None if its creator leaves it none."""
+        if token.user_names:
+            return self.recorded_holder(token) if self._allows_user_tokens else None
         # A chain can be longer than Python's recursion limit.
         chain: list[StoredToken] = []
         ancestor: StoredToken | None = token
@@ -71,11 +75,11 @@ class Creators:
         """
         return Holder(
             name=token.full_name,
-            also=(token.issuer,),
+            also=tuple(token.user_names) or (token.issuer,),
             rights=frozenset(token.rights),
             tenant=token.tenant,
             temporary_only=token.temporary_only,
-            deploy_manages_tokens=self._deploy_manages_tokens,
+            deploy_manages_tokens=self._deploy_manages_tokens and not token.user_names,
             stored=token,
         )
 
@@ -85,6 +89,8 @@ class Creators:
         A token from an earlier release is valid in either case.
         """
         creator = f"its creator {token.created_by}"
+        if token.user_names:
+            return "" if self.resolve(token) else f"{creator} is an SSO user, and identityTokens is off"
         if token.creator:
             if self.resolve(token):
                 return ""

@@ -31,7 +31,9 @@ class Tokens:
         stored: StoredTokens | None = None,
         *,
         deploy_manages_tokens: bool = False,
+        allows_user_tokens: bool = False,
     ) -> None:
+        self._allows_user_tokens = allows_user_tokens
         self._stored = stored
         self._deploy_manages_tokens = deploy_manages_tokens
         self._lines = None if path is None else SecretLines(path, self._parse_line)
@@ -61,7 +63,8 @@ class Tokens:
         if stored and hmac.compare_digest(stored_hash(digest).hex(), stored.hash):
             holders.append(self._holder_of(stored))
         if not holders:
-            raise Unauthorized("invalid token; request a new one")
+            reason = ", which may have expired or been revoked" if find_token_id(secret) else ""
+            raise Unauthorized(f"invalid token{reason}; request a new one")
         holders[0].require(permission)
         return holders[0]
 
@@ -82,7 +85,8 @@ class Tokens:
 
     def find_creators(self, stored: Mapping[str, StoredToken]) -> Creators:
         """Return the creators of stored tokens, as the file has them now. Raises AccessDenied."""
-        return Creators([holder for _, holder in self.entries()], stored, self._deploy_manages_tokens)
+        in_file = [holder for _, holder in self.entries()]
+        return Creators(in_file, stored, self._deploy_manages_tokens, self._allows_user_tokens)
 
     def entries(self) -> tuple[tuple[bytes, Holder], ...]:
         """Return the digest of each token in the file with its holder. Raises AccessDenied."""
@@ -94,7 +98,9 @@ class Tokens:
             raise AccessDenied(f"cannot read the token file: {error.strerror}") from error
 
     def _find_stored(self, token_id: str) -> StoredToken | None:
-        return self._stored.cached.get(token_id) if token_id and self._stored else None
+        if not (self._stored and (stored := self._stored.cached.get(token_id))):
+            return None
+        return None if stored.has_expired(self._stored.now()) else stored
 
     def _holder_of(self, stored: StoredToken) -> Holder:
         assert self._stored is not None

@@ -42,6 +42,8 @@ class IdentitySettings:
     """IDENTITY_TENANT_CLAIM: the claim that restricts a user to a tenant. Empty if there is none."""
     tenant_rights: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """IDENTITY_TENANT_RIGHTS: the permissions of users who have that claim, in place of `rights`."""
+    tokens: bool = False
+    """IDENTITY_TOKENS: whether users can create a short-lived API token."""
     sign_out: str = ""
     """IDENTITY_SIGN_OUT: the proxy's sign-out URL. Empty if there is none."""
 

@@ -29,6 +29,7 @@ from service.console_pages import (
     sign_in,
     stage_list,
     trace,
+    user_token,
     web_request,
 )
 from service.console_pages.responses import Console as Console
@@ -45,7 +46,7 @@ def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endp
     """Return the console's endpoints. Errors are rendered as pages."""
     modules = (
         *(change, code, dead_letters, events, function, function_list, function_settings),
-        *(plans, platform, runs, secrets, stage_list, trace, web_request),
+        *(plans, platform, runs, secrets, stage_list, trace, user_token, web_request),
     )
     pending_plans = SharedQuery(partial(_list_pending_plans, console))
     all_endpoints = [

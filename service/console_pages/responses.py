@@ -124,6 +124,7 @@ class Console(ServiceDependencies):
     subscribers: Subscribers
     custom_events: CustomEventRouter
     secrets: FunctionSecrets
+    issue_token: Callable[[Request, Mapping[str, Any]], Awaitable[Mapping[str, Any]]]
     stage_expiries: Expiries
     invoker: Invoker
     check_drift: Describe
@@ -137,6 +138,12 @@ class Console(ServiceDependencies):
     def sign_out(self) -> str:
         """The identity provider's sign-out URL, or an empty string if there is none."""
         return self.settings.identity.sign_out if self.settings.identity else ""
+
+    def offers_token(self, request: Request) -> bool:
+        """Return whether a request is from an SSO user who may create an API token."""
+        return bool(
+            self.settings.identity and self.settings.identity.tokens and request.state.holder.identified
+        )
 
     def page(
         self, request: Request, template: str, error: PlatformError | None = None, **values: Any
@@ -152,6 +159,7 @@ class Console(ServiceDependencies):
             "holder": request.state.holder,
             "environment": self.settings.environment,
             "sign_out": self.sign_out,
+            "offers_token": self.offers_token(request),
             "scope": scope,
             "undecided": pending[True],
             "undecided_elsewhere": pending[False],

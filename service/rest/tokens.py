@@ -25,23 +25,18 @@ from service.rest import parameters
 from service.routes.routing import Endpoint
 
 _EXAMPLE: Final = '{"name": "ci", "rights": ["deploy"], "tenant": "acme"}'
-_FIELDS: Final = ("name", "rights", "tenant", "temporary_only")
+_FIELDS: Final = ("name", "rights", "tenant", "temporary_only", "ttl_seconds")
+MAX_TTL_SECONDS: Final = 3650 * 86_400
 
 
 def endpoints(tokens: Tokens, stored_tokens: StoredTokens, audit_log: AuditLog) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def create(request: Request) -> Response:
-        creator, dry_run = request.state.holder, parameters.is_dry_run(request)
-        secret = generate_token()
-        token = _build_token(secret, creator, await read_object(request, _EXAMPLE))
-        holder = tokens.find_creators({}).recorded_holder(token)
-        async with audit_log.record(_audit("token.create", holder, creator), dry_run=dry_run):
-            await stored_tokens.add(token, dry_run=dry_run)
-        if dry_run:
-            return JSONResponse({**_describe(holder), "id": None})
-        request.state.context.log.update(token_id=token.id)
-        return JSONResponse({**_describe(holder), "token": secret}, status_code=201)
+        dry_run = parameters.is_dry_run(request)
+        body = await read_object(request, _EXAMPLE)
+        token = await issue_token(request, body, stored_tokens, audit_log, dry_run=dry_run)
+        return JSONResponse(token, status_code=200 if dry_run else 201)
 
     async def list_tokens(request: Request) -> Response:
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
@@ -81,7 +76,29 @@ def endpoints(tokens: Tokens, stored_tokens: StoredTokens, audit_log: AuditLog) 
     ]
 
 
-def _build_token(secret: str, creator: Holder, body: Mapping[str, Any]) -> StoredToken:
+async def issue_token(
+    request: Request,
+    body: Mapping[str, Any],
+    stored_tokens: StoredTokens,
+    audit_log: AuditLog,
+    *,
+    dry_run: bool = False,
+) -> dict[str, Any]:
+    """Create a token for a request's sender, and describe it with its value. Raises PlatformError."""
+    creator, secret = request.state.holder, generate_token()
+    token = _build_token(secret, creator, body, stored_tokens.now())
+    holder = Creators((), {}).recorded_holder(token)
+    async with audit_log.record(_audit("token.create", holder, creator), dry_run=dry_run):
+        await stored_tokens.add(token, dry_run=dry_run)
+    if dry_run:
+        return {**_describe(holder), "id": None}
+    request.state.context.log.update(token_id=token.id)
+    return {**_describe(holder), "token": secret}
+
+
+def _build_token(
+    secret: str, creator: Holder, body: Mapping[str, Any], now: datetime.datetime
+) -> StoredToken:
     """Return the record of a requested token. Raises InvalidEvent or AccessDenied."""
     name, permissions, tenant = _parse_request(body)
     _require_permissions(creator, permissions, "create")
@@ -95,6 +112,9 @@ def _build_token(secret: str, creator: Holder, body: Mapping[str, Any]) -> Store
             "a token for temporary stages must be restricted to stages; add --stage 'pr-*', or send a tenant "
             f"such as {scope or 'acme'}{stages.SEPARATOR}pr-*"
         )
+    expiries = [creator.stored.expires_at] if creator.stored and creator.stored.expires_at else []
+    if ttl_seconds := body.get("ttl_seconds"):
+        expiries.append((now + datetime.timedelta(seconds=ttl_seconds)).isoformat(timespec="seconds"))
     return StoredToken(
         id=find_token_id(secret),
         hash=stored_hash(digest_of(secret)).hex(),
@@ -103,7 +123,9 @@ def _build_token(secret: str, creator: Holder, body: Mapping[str, Any]) -> Store
         rights=permissions,
         tenant=scope,
         created_by=creator.name or UNNAMED,
-        created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
+        created_at=now.isoformat(timespec="seconds"),
+        expires_at=min(expiries, default=""),
+        user_names=(creator.name, *creator.also) if creator.identified else (),
         temporary_only=temporary_only,
         creator=creator.stored.id if creator.stored else creator.fingerprint,
     )
@@ -127,6 +149,9 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[str, list[str], str]:
         problems.append(f"tenant: {format_value(tenant)} is not allowed; allowed: {SCOPE.allowed}")
     if not isinstance(limit := body.get("temporary_only", False), bool):
         problems.append(f"temporary_only: {format_value(limit)} is not allowed; allowed: true or false")
+    if (ttl := body.get("ttl_seconds")) is not None and not (type(ttl) is int and 0 < ttl <= MAX_TTL_SECONDS):
+        allowed = f"an integer from 1 to {MAX_TTL_SECONDS}, which is ten years"
+        problems.append(f"ttl_seconds: {format_value(ttl)} is not allowed; allowed: {allowed}")
     if problems:
         raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     implied = [permission for permission in RIGHTS if any(permission in RIGHTS[item] for item in permissions)]
@@ -150,7 +175,7 @@ def _audit(action: str, holder: Holder, user: Holder, **details: object) -> Audi
         tenant=holder.tenant,
         user=user.name or UNNAMED,
         details={
-            **{key: described[key] for key in ("id", "rights", "tenant", "temporary_only")},
+            **{key: described[key] for key in ("id", "rights", "tenant", "temporary_only", "expires_at")},
             "user_token_id": user.stored.id if user.stored else None,  # Names are not unique.
             **details,
         },
@@ -184,4 +209,5 @@ def _describe(holder: Holder) -> dict[str, Any]:
         "created_by": token.created_by,
         "creator_id": (token.has_stored_creator and token.creator) or None,
         "created_at": token.created_at,
+        "expires_at": token.expires_at or None,
     }

@@ -112,6 +112,7 @@ TABLE = {
     "identitySignOut": ("", "/oauth2/sign_out"),
     "identityTenantClaim": ("", "tenant"),
     "identityTenantRights": ("", '{"*": "deploy"}'),
+    "identityTokens": (False, "true"),
     "ingressNamespace": ("knative-serving", "gateways"),
     "imageMirror": ("", ""),
     "installer": ("", "env-up"),

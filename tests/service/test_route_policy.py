@@ -61,6 +61,7 @@ REQUIRED_PERMISSIONS = {
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers
         HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}
         POST /console/changes
+        POST /console/token
     """,
     "operate": """
         DELETE /functions/{third_party_id}/{parser_id}/backlog

@@ -138,7 +138,10 @@ async def test_permissions_come_from_group_and_verified_email(browser, issuer):
         ({"groups": "readers", "email": None}, 200, "Signed in as user-1"),
         ({"email": "ANN@example.com"}, 200, "Signed in as ann@example.com"),
         ({"email_verified": False}, 401, "user-1 has no permissions"),
-        ({"email_verified": None}, 401, "user-1 has no permissions"),
+        ({"email_verified": None}, 401, "the email address is not verified"),
+        ({"email_verified": None, "xms_edov": True}, 200, "Signed in as ann@example.com"),
+        ({"email_verified": None, "xms_edov": False}, 401, "not verified"),
+        ({"email_verified": False, "xms_edov": True}, 401, "not verified"),
         ({"email": "bob@example.com", "groups": ["staff"]}, 401, "bob@example.com has no permissions"),
         ({"email": "bob@example.com", "groups": {"a": 1}}, 401, "bob@example.com has no permissions"),
     ]:

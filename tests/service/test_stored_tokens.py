@@ -160,13 +160,13 @@ async def test_unknown_tokens_share_reads(world):
 async def test_token_with_an_unknown_field_is_rejected_and_preserved(world):
     token = (await create(world)).json()
     records = json.loads(world.token_storage.document)
-    records[token["id"]]["expires_at"] = "2020-01-01"
+    records[token["id"]]["allowed_networks"] = "2020-01-01"
     world.token_storage.document = json.dumps(records)
 
     await create(world)
 
     assert await whoami_status(world, token["token"]) == 401
-    assert "expires_at" in world.token_storage.document
+    assert "allowed_networks" in world.token_storage.document
 
 
 async def test_token_commands(world, terminal):

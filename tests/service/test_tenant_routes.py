@@ -125,6 +125,8 @@ async def snapshot(world):
 def expected_status(policy):
     if policy.scope is TenantScope.DENIED or name_of(policy) == "POST /tokens":
         return 403
+    if name_of(policy) == "POST /console/token":  # identityTokens is off.
+        return 400
     if policy.scope is TenantScope.NO_TENANT_DATA:
         # The handshake is disabled, and the type in SCHEMA has no conversion.
         return {"OPTIONS": 405, "POST": 404}.get(policy.method, 200)

@@ -267,11 +267,11 @@ def test_longest_chain_resolves_and_fits_into_a_config_map():
         )
         for token_id, creator in zip(ids, [root.fingerprint, *ids], strict=False)
     }
-    records = {token_id: dict(vars(token)) for token_id, token in tokens.items()}
-    creators = {token_id: record.pop("creator") for token_id, record in records.items()}
+    records = {token_id: token.to_record() for token_id, token in tokens.items()}
+    creators = {token_id: token.creator for token_id, token in tokens.items()}
 
     assert Creators([root], tokens).resolve(tokens[ids[-1]]).sorted_permissions == [*DEPLOYS, "data"]
-    assert len(stored_tokens._format_document(records, creators)) < 2**20
+    assert len(stored_tokens._format_document(records, creators)) <= stored_tokens.MAX_DOCUMENT_BYTES < 2**20
 
 
 async def test_limited_token_cannot_approve_secrets_of_a_permanent_stage(world):
