@@ -6,7 +6,8 @@ import tarfile
 from collections.abc import Collection
 
 from automation.api_types.functions import FunctionJson
-from kn_lambda.api.client import Service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import function_path
 
 
 def download_archive(service: Service, name: str, revision: int) -> tarfile.TarFile | None:

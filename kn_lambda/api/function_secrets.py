@@ -8,8 +8,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol
 
 from automation.secrets import secret_values
-from kn_lambda.api.client import Service, build_path, function_path
+from kn_lambda.api.client import Service
 from kn_lambda.api.cluster import Cluster, Conflict
+from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 
 _MAX_ATTEMPTS: Final = 5

@@ -104,3 +104,14 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
         return ipaddress.ip_network(text.strip(), strict=False)
     except ValueError:
         return None
+
+
+def normalize_url(text: str) -> str:
+    """Validate a URL and strip its trailing slashes. Raises CommandError."""
+    try:
+        parts = urlsplit(text)
+        if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
+            return text.rstrip("/")
+    except ValueError:
+        pass
+    raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.USAGE_ERROR)

@@ -13,7 +13,6 @@ from typing import Any, Final, TypeVar, cast
 
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
-from service import VERSION
 
 _LIST_COMMANDS: Final = {
     "functions": "ls",
@@ -43,8 +42,6 @@ _EXIT_STATUSES: Final = {
     413: Exit.USAGE_ERROR,
     422: Exit.UNKNOWN,
 }
-RETRY_TIMEOUT_SECONDS: Final = 60.0
-"""Time for which a request is retried after its first failure."""
 RETRY_NOTICE_SECONDS: Final = 5.0
 """The user is notified of retries after this time."""
 MAX_UPLOAD_ATTEMPTS: Final = 3
@@ -129,6 +126,14 @@ class Response:
         return str(self.field("error") or "")
 
 
+class ResponseError(CommandError):
+    """The control plane has rejected a request."""
+
+    def __init__(self, response: Response, message: str, status: Exit, hint: str) -> None:
+        super().__init__(message, status, hint)
+        self.response = response
+
+
 class _UnexpectedResponse(CommandError, KeyError):
     """A response lacks a field. It is also a KeyError, for callers that treat the field as optional."""
 
@@ -144,11 +149,16 @@ class _Fields(dict[str, Any]):
         raise self._response.unexpected_error(f"the field `{name}`")
 
 
-def error_from_response(response: Response, path: str) -> CommandError:
-    """Return the error for a response."""
+def describe_error(response: Response) -> str:
+    """Return the message of an error response, with one more line for each further problem."""
     message = _REST_HINT.sub("", response.reason or _default_message(response))
     details = [text for text in response.field("details") or () if text not in message]
-    message = "\n  ".join([message, *map(str, details)])
+    return "\n  ".join([message, *map(str, details)])
+
+
+def error_from_response(response: Response, path: str) -> CommandError:
+    """Return the error for a response."""
+    message = describe_error(response)
     # For a 404, the logs have no further information.
     if response.status != 404 and (correlation := response.field("correlation_id")):
         message += f"\n  (correlation ID {correlation})"
@@ -164,8 +174,8 @@ def error_from_response(response: Response, path: str) -> CommandError:
         else "",
     }
     default_status = Exit.UNREACHABLE if response.status == 429 or response.status >= 500 else Exit.FAILED
-    return CommandError(
-        message, _EXIT_STATUSES.get(response.status, default_status), hints.get(response.status, "")
+    return ResponseError(
+        response, message, _EXIT_STATUSES.get(response.status, default_status), hints.get(response.status, "")
     )
 
 
@@ -224,10 +234,11 @@ def is_temporary(response: Response) -> bool:
 
 
 class Backoff:
-    """Exponential backoff between the attempts of one request, for a minute after the first failure."""
+    """Exponential backoff between the attempts of one request, for a limited time."""
 
-    def __init__(self, notify: Callable[[str], None]) -> None:
-        """`notify` receives the message for the user."""
+    def __init__(self, notify: Callable[[str], None], timeout: float) -> None:
+        """`notify` receives the message for the user. `timeout` counts from the first failure."""
+        self._timeout = timeout
         self._notify = notify
         self._started_at = self._failed_at = time.monotonic()
         self._has_notified = False
@@ -241,21 +252,10 @@ class Backoff:
         self.failures += 1
         delay = min(_MAX_BACKOFF_SECONDS, 0.1 * 2**self.failures) if seconds is None else seconds
         retry_at = time.monotonic() + delay
-        if retry_at - self._failed_at > RETRY_TIMEOUT_SECONDS:
+        if retry_at - self._failed_at > self._timeout:
             return False
         if not self._has_notified and retry_at - self._started_at > RETRY_NOTICE_SECONDS:
             self._has_notified = True
-            self._notify(f"{reason}; retrying for {RETRY_TIMEOUT_SECONDS:.0f} s")
+            self._notify(f"{reason}; retrying for {self._timeout:.0f} s")
         time.sleep(delay)
         return True
-
-
-def version_mismatch(server_version: str) -> str:
-    """Return a note if the control plane's major or minor version differs from the client's."""
-    if not server_version or server_version.split(".")[:2] == VERSION.split(".")[:2]:
-        return ""
-    return (
-        f"the control plane is version {server_version} and kn-lambda is version {VERSION}; the older one "
-        f"may "
-        "lack features"
-    )

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from automation.api_types.functions import FunctionJson
-from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 
 _COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {

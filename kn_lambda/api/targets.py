@@ -9,22 +9,20 @@ import re
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import quote
 
 from automation.api_types.plans import PendingPlanJson
 from components import stages
+from kn_lambda.api.client import Service
 from kn_lambda.api.responses import NO_SERVER_ERRORS
 from kn_lambda.config.settings import Settings, parse_stage
 from kn_lambda.errors import CommandError
 from kn_lambda.project.function_names import require_tenant
 from kn_lambda.similar_names import find_similar, resembles_production
-from kn_lambda.terminal.function_labels import remember_tenant
+from kn_lambda.terminal.function_labels import describe_target, remember_tenant
 from kn_lambda.terminal.output import Output, sanitize
 from kn_lambda.terminal.prompts import can_prompt, confirm
-
-if TYPE_CHECKING:
-    from kn_lambda.api.client import Service
 
 _CREATING_COMMANDS: Final = ("deploy", "plan", "secret set", "secret import")
 """The commands that create their stage and tenant if these do not exist, and their previews."""
@@ -38,7 +36,7 @@ _NON_PRODUCTION_WORDS: Final = (
 """Words in the name of a .env file that say what its values are for."""
 
 
-def announce_arguments(service: "Service", args: Namespace) -> None:
+def announce_arguments(service: Service, args: Namespace) -> None:
     """Announce the targets that the arguments of a changing command select. Raises CommandError."""
     is_change = "plan" in args and (args.command != "diff" or args.drift)
     if not is_change or "folder" in args:  # A function.yaml may name the tenant.
@@ -49,7 +47,7 @@ def announce_arguments(service: "Service", args: Namespace) -> None:
     announce_targets(service, args, tenant_ids)
 
 
-def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) -> None:
+def announce_targets(service: Service, args: Namespace, names: Iterable[str]) -> None:
     """Print the tenant and the stage of tenant IDs or full function names, each once.
 
     A doubtful target needs a confirmation on a terminal, and gets a warning elsewhere. Raises CommandError if
@@ -73,18 +71,6 @@ def announce_targets(service: "Service", args: Namespace, names: Iterable[str]) 
             confirm(question, Namespace(**{"yes": False, **vars(args)}), output)
 
 
-def describe_target(tenant_id: str) -> str:
-    """Return the tenant and the stage of a tenant ID in words."""
-    tenant, stage = stages.split_tenant(tenant_id)
-    return f"{f'tenant {tenant}' if tenant else 'no tenant'}, stage {stage or stages.PRODUCTION}"
-
-
-def describe_scope(scope: str) -> str:
-    """Return the tenants and the stages that a token can access in words."""
-    tenant, _, stage = scope.partition(stages.SEPARATOR)
-    return f"{f'tenant {tenant}' if tenant else 'all tenants'}, {f'stage {stage}' if stage else 'all stages'}"
-
-
 def _create_output(args: Namespace) -> Output:
     return Output(quiet=args.quiet, colour=args.color)
 
@@ -95,7 +81,7 @@ def _describe_context(settings: Settings) -> str:
     return f", context {settings.context}" if origin.startswith("context ") else ""
 
 
-def _find_targets(service: "Service", args: Namespace) -> Iterator[str]:
+def _find_targets(service: Service, args: Namespace) -> Iterator[str]:
     """Yield a tenant ID or a full function name for each object in the arguments. Raises CommandError."""
     values = vars(args)
     build = values.get("build", "")
@@ -136,7 +122,7 @@ def _find_contradictions(settings: Settings, tenant_id: str) -> Iterator[str]:
         yield f"--tenant is {settings.tenant_flag}, but this command acts on the tenant {tenant}"
 
 
-def _check_file_name(service: "Service", args: Namespace, tenant_id: str) -> Iterator[str]:
+def _check_file_name(service: Service, args: Namespace, tenant_id: str) -> Iterator[str]:
     """Yield a warning if a file for another stage goes to production, or the reverse."""
     path, stage = Path(args.file), stages.stage_of(tenant_id)
     words = re.findall(r"[a-z0-9]+", (path.parent.name if path.name == ".env" else path.name).lower())
@@ -155,7 +141,7 @@ def _check_file_name(service: "Service", args: Namespace, tenant_id: str) -> Ite
         yield f"{args.file} has `{other}` in its name, but this command acts on {stage or stages.PRODUCTION}"
 
 
-def _check_existence(service: "Service", args: Namespace, tenant_id: str) -> list[str]:
+def _check_existence(service: Service, args: Namespace, tenant_id: str) -> list[str]:
     """Announce a new tenant or stage. Return a warning for each name that resembles another one."""
     listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages")
     if listed is None:
@@ -197,7 +183,7 @@ def _find_resemblances(
         yield f"the stage {stage} {state}; did you mean --stage {similar}?"
 
 
-def _look_up(service: "Service", args: Namespace, path: str, **query: str) -> Mapping[str, Any]:
+def _look_up(service: Service, args: Namespace, path: str, **query: str) -> Mapping[str, Any]:
     """Return the object at a path, or nothing. A failure neither stops nor delays the command."""
     try:
         response = service.request("GET", path, query=query, accept=_NO_ACCESS_STATUSES, repeatable=False)

@@ -4,7 +4,8 @@ from argparse import Namespace
 
 from automation.functions.backlog import Backlog
 from automation.functions.texts import pluralize
-from kn_lambda.api.client import connect_service, function_path
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import function_path
 from kn_lambda.deployments.dry_runs import print_dry_run, require_permission
 from kn_lambda.terminal.output import Output, sanitize
 from kn_lambda.terminal.prompts import confirm

@@ -6,7 +6,9 @@ from argparse import Namespace
 
 from automation.api_types.builds import BuildListJson, BuildOutcomeJson
 from components import stages
-from kn_lambda.api.client import Service, build_path, connect_service
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import folder_of, listed_stage, name_of

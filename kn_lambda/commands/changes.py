@@ -10,8 +10,10 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import PlanListJson, ReplyJson
 from automation.api_types.rollouts import ReplayTestJson
 from automation.functions.texts import display_term, next_traffic_percent
-from kn_lambda.api.client import Service, build_path, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.responses import error_from_response
+from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.deployments import dry_runs, rollout
 from kn_lambda.deployments.plans import other_user_flag, print_reply, send_change
 from kn_lambda.errors import CommandError, Exit

@@ -5,7 +5,8 @@ import webbrowser
 from argparse import Namespace
 from http import HTTPStatus
 
-from kn_lambda.api.client import connect_service, function_path
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import require_tenant
 from kn_lambda.terminal.output import Output

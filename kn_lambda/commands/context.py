@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from kn_common import textfiles
+from kn_lambda.api.proxies import normalize_url
 from kn_lambda.config import local_platforms
 from kn_lambda.config.local_platforms import LOCAL
 from kn_lambda.config.settings import (
     config_file,
-    normalize_url,
     parse_stage,
     read_config,
     resolve_context,

@@ -8,7 +8,9 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from kn_lambda.api.client import RECORD_ONLY, Service, connect_service
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.commands.deploy import deploy, plan
 from kn_lambda.commands.deploy_members import UndeclaredMembers, list_members
 from kn_lambda.deployments import rollout

@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from automation.api_types.functions import FunctionJson
-from kn_lambda.api.client import RECORD_ONLY, Service
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.commands.changes import confirm_deletion
 from kn_lambda.deployments.plans import print_reply, send_change
 from kn_lambda.errors import CommandError, Exit

@@ -6,8 +6,10 @@ from argparse import Namespace
 from typing import Final
 
 from automation.api_types.functions import FunctionJson, RevisionJson
-from kn_lambda.api.client import Service, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.deployed_code import download_archive
+from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.output import Output, sanitize
 

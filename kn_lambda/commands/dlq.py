@@ -11,11 +11,13 @@ from automation.api_types.runs import RunDetailsJson
 from automation.api_types.status import ConditionJson
 from automation.functions.texts import pluralize
 from components import stages
-from kn_lambda.api.client import Service, build_path, connect_service
-from kn_lambda.api.targets import announce_targets, describe_target
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.targets import announce_targets
+from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import require_tenant
-from kn_lambda.terminal.function_labels import add_stage_column
+from kn_lambda.terminal.function_labels import add_stage_column, describe_target
 from kn_lambda.terminal.output import Output, format_pairs, sanitize, table
 from kn_lambda.terminal.prompts import can_prompt, confirm
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, status_message

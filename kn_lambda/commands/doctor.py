@@ -12,9 +12,9 @@ from typing import Final
 
 from automation.api_types.status import ConditionJson
 from components import stages
-from kn_lambda.api.client import Service, connect_service, settings_from_args
+from kn_lambda.api.client import Service, version_mismatch
+from kn_lambda.api.connection import connect_service, settings_from_args
 from kn_lambda.api.proxies import Endpoint
-from kn_lambda.api.responses import version_mismatch
 from kn_lambda.commands.token import describe_creator_problem
 from kn_lambda.config.settings import config_file, permissions_warning
 from kn_lambda.deployments.restoration import DROPPING_EVENTS, all_functions, broker_problem

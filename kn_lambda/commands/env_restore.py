@@ -8,7 +8,8 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from automation.functions.texts import secret_set_command
-from kn_lambda.api.client import Service, connect_service, settings_from_args
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service, settings_from_args
 from kn_lambda.commands import env
 from kn_lambda.commands.missing_secrets import find_missing
 from kn_lambda.deployments import restoration

@@ -5,7 +5,7 @@ from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 
-from kn_lambda.api.client import connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands.smoke_test import SmokeTest
 from kn_lambda.errors import CommandError, Exit

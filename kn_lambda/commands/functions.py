@@ -14,7 +14,9 @@ from automation.functions.backlog import Backlog
 from automation.runs.start_texts import describe_cold_starts
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, find_end_of_life, split_runtime
 from components import naming, stages
-from kn_lambda.api.client import Service, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import function_path
 from kn_lambda.commands.dlq import scope_conditions
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, qualify_tenant

@@ -9,9 +9,10 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
-from kn_lambda.api.client import CLOUDEVENT_MEDIA_TYPE, build_event, connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.responses import Response, error_from_response
 from kn_lambda.api.targets import announce_targets
+from kn_lambda.api.transport import CLOUDEVENT_MEDIA_TYPE, build_event
 from kn_lambda.config.settings import Settings
 from kn_lambda.deployments.dry_runs import UNCHANGED_NOTE, print_dry_run
 from kn_lambda.deployments.plans import show_plan

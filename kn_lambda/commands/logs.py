@@ -7,11 +7,13 @@ from typing import Any
 
 from automation.logs.lines import parse_printed
 from components import stages
-from kn_lambda.api.client import Service, build_path, connect_service, function_path
-from kn_lambda.api.targets import describe_target
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, require_tenant
 from kn_lambda.terminal.flags import parse_duration
+from kn_lambda.terminal.function_labels import describe_target
 from kn_lambda.terminal.output import Output, sanitize
 from kn_lambda.views.run_formatting import UNCERTAIN_NOTE, format_log_line
 

@@ -6,8 +6,9 @@ from typing import Any, Final
 
 from automation.functions.texts import secret_command, secret_set_command
 from automation.specs.variables import choose_secrets, variables_of
-from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import SecretOwner, fetch_keys, locate_secrets
+from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.output import Output, summarize_names
 

@@ -6,8 +6,9 @@ from typing import Final
 
 from automation.api_types.plans import ReplyJson
 from automation.api_types.releases import ReleaseChangeJson, ReleaseJson, ReleaseListJson
-from kn_lambda.api.client import RECORD_ONLY, Service, connect_service
-from kn_lambda.api.targets import describe_target
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.commands import changes
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import other_user_flag, send_change
@@ -15,6 +16,7 @@ from kn_lambda.deployments.progress import Progress
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.project.function_names import name_of, require_tenant
 from kn_lambda.terminal.flags import LATEST_RELEASE
+from kn_lambda.terminal.function_labels import describe_target
 from kn_lambda.terminal.output import Output, sanitize, table
 from kn_lambda.terminal.prompts import confirm
 

@@ -6,7 +6,8 @@ from typing import Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
-from kn_lambda.api.client import Service, connect_service
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import print_reply, send_change
 from kn_lambda.errors import CommandError, Exit

@@ -9,7 +9,9 @@ from typing import Any, Final
 
 from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
-from kn_lambda.api.client import Service, build_path, connect_service
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import current_function_name, ids_of, name_of

@@ -11,7 +11,9 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import PlanJson
 from kn_common.ports import reserve_port
-from kn_lambda.api.client import Service, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import folder_of
 from kn_lambda.terminal.output import Output, table

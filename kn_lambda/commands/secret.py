@@ -16,7 +16,8 @@ from typing import Any, Final
 from automation.functions.texts import VARIABLE_NAME, secret_command
 from automation.specs.variables import find_platform_names
 from components import stages
-from kn_lambda.api.client import Service, connect_service
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret
 from kn_lambda.commands import secret_rotation
 from kn_lambda.deployments import rollout

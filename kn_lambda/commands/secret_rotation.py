@@ -10,8 +10,9 @@ from argparse import Namespace
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
+from kn_lambda.api.transport import build_path
 from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import other_user_flag

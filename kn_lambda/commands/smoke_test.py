@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
-from kn_lambda.api.client import SYNC_INVOKE_TYPE, Service, build_event, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import SYNC_INVOKE_TYPE, build_event, function_path
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import other_user_flag, send_change

@@ -6,8 +6,9 @@ from http import HTTPStatus
 from typing import Any
 
 from components import stages
-from kn_lambda.api.client import build_path, connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.responses import error_from_response
+from kn_lambda.api.transport import build_path
 from kn_lambda.config.settings import parse_stage
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from kn_lambda.api.client import connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import Output, table

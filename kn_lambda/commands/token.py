@@ -8,12 +8,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from components import stages
-from kn_lambda.api.client import Service, build_path, connect_service
-from kn_lambda.api.targets import describe_scope
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import build_path
 from kn_lambda.config.settings import Settings, resolve_context, resolve_stage
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
+from kn_lambda.terminal.function_labels import describe_scope
 from kn_lambda.terminal.output import Output, sanitize, table
 
 

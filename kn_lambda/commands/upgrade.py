@@ -19,10 +19,12 @@ from automation.api_types.rollouts import ReplayTestJson
 from automation.errors import ReplayTestUnavailable
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, split_runtime, version_key
 from components import naming
-from kn_lambda.api.client import Service, build_event, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.responses import Response
 from kn_lambda.api.sbom import PackageQuery, fetch_sbom
 from kn_lambda.api.targets import announce_targets
+from kn_lambda.api.transport import build_event, function_path
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import COMMAND_TYPE_PREFIX
 from kn_lambda.deployments.upgrade_outcomes import (

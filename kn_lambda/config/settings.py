@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import urlsplit
 
 from kn_common import textfiles
 from kn_lambda.config import local_platforms
@@ -236,17 +235,6 @@ def _local_platform_layer(
                 "kube": {"api": addresses.api, "kubeconfig": str(data / "kubeconfig")},
             },
         )
-
-
-def normalize_url(text: str) -> str:
-    """Validate a URL and strip its trailing slashes. Raises CommandError."""
-    try:
-        parts = urlsplit(text)
-        if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
-            return text.rstrip("/")
-    except ValueError:
-        pass
-    raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.USAGE_ERROR)
 
 
 def permissions_warning(path: Path) -> str:

@@ -9,7 +9,8 @@ from typing import Final
 
 from automation.api_types.builds import BuildJson
 from automation.api_types.runs import RunDetailsJson, RunJson
-from kn_lambda.api.client import Service, build_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import label_functions

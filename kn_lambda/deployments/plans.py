@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.api_types.plans import Effect, ReplyJson
-from kn_lambda.api.client import Service, build_event
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import build_event
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.function_labels import label_functions

@@ -8,7 +8,8 @@ from typing import Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
-from kn_lambda.api.client import RECORD_ONLY, Service
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.deployments import rollout
 from kn_lambda.terminal.output import Output, sanitize
 

@@ -12,8 +12,9 @@ from functools import partial
 from typing import Any, Final
 
 from automation.api_types.functions import FunctionSummaryJson
-from kn_lambda.api.client import Service, function_path
+from kn_lambda.api.client import Service
 from kn_lambda.api.responses import error_from_response
+from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.output import summarize_names

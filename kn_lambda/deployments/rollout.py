@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.api_types.rollouts import ReplayTestJson, VerdictJson
-from kn_lambda.api.client import RECORD_ONLY, Service, function_path
+from kn_lambda.api.client import Service
 from kn_lambda.api.responses import Response
+from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import Output, sanitize

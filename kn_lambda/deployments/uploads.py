@@ -18,7 +18,8 @@ from automation.source.nodejs_project import reject_plaintext_secrets
 from automation.specs.manifest import MANIFESTS
 from components.manifests.function import WEB
 from kn_lambda.api import deployed_code
-from kn_lambda.api.client import RECORD_ONLY, Service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
 from kn_lambda.project.gitignore import FUNCIGNORE
@@ -152,13 +153,11 @@ def _store_archive(service: Service, name: str, code: PackedCode, output: Output
         return {key: response.headers[f"knative-lambda-{key}"] for key in ("bucket", "key")}
     size = code.archive.stat().st_size
     with _LARGE_UPLOAD if size > _SMALL_ARCHIVE_BYTES else contextlib.nullcontext():
-        stored = service.request(
-            "PUT", path, code.archive, headers={"Content-Type": "application/gzip"}
-        ).json()
+        stored = service.store_archive(name, code.archive, code.sha256)
     linked = f", including {summarize_names(code.contents.linked)}" if code.contents.linked else ""
     count = "1 file" if code.file_count == 1 else f"{code.file_count} files"
     output.info(f"uploaded {count}, {math.ceil(size / 1024)} KiB{linked}")
-    return {key: stored[key] for key in ("bucket", "key")}
+    return stored
 
 
 def _without_manifest(files: Mapping[str, Path], folder: Path) -> Mapping[str, Path]:

@@ -11,8 +11,9 @@ from engine.provider import CheckFailure, CheckResult, Properties
 from engine.values.model import contains_unknown, secret, unwrap
 from kn_common.kubernetes_client import progress
 from kn_lambda.api.client import Service
+from kn_lambda.api.proxies import normalize_url
 from kn_lambda.api.responses import Response
-from kn_lambda.config.settings import normalize_url, resolve_settings
+from kn_lambda.config.settings import resolve_settings
 from kn_lambda.errors import CommandError, Exit
 
 CONFIG_KEYS: Final = ("context", "kubeContext", "server", "tenant", "token")

@@ -20,8 +20,8 @@ from engine.provider import Properties
 from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
 from kn_common.kubernetes_client import progress
-from kn_lambda.api.client import function_path
 from kn_lambda.api.function_secrets import function_secret_name
+from kn_lambda.api.transport import function_path
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.deployments import rollout
@@ -259,12 +259,9 @@ def _reuse_deployed_code(connection: Connection, name: str, spec: Mapping[str, A
             "code; deploy it again with kn-lambda, or remove that option",
             Exit.USAGE_ERROR,
         )
-    path = function_path(name, "code", hashlib.sha256(archive.body).hexdigest())
-    stored = connection.request(
-        "PUT", path, archive.body, headers={"Content-Type": "application/gzip"}
-    ).json()
+    stored = connection.store_archive(name, archive.body, hashlib.sha256(archive.body).hexdigest())
     durable, _ = infer_durable_spec(spec, "", current["configuration"])
-    return {"source": {"type": "s3", "s3": {key: stored[key] for key in ("bucket", "key")}}, **durable}
+    return {"source": {"type": "s3", "s3": stored}, **durable}
 
 
 def _reject_pending(connection: Connection, name: str, reply: ReplyJson) -> None:

@@ -50,3 +50,15 @@ def add_stage_column(
         (*row[:index], name, name and (stage or stages.PRODUCTION), *row[index + 1 :])
         for row, (name, stage) in zip(original_rows, names, strict=True)
     ]
+
+
+def describe_target(tenant_id: str) -> str:
+    """Return the tenant and the stage of a tenant ID in words."""
+    tenant, stage = stages.split_tenant(tenant_id)
+    return f"{f'tenant {tenant}' if tenant else 'no tenant'}, stage {stage or stages.PRODUCTION}"
+
+
+def describe_scope(scope: str) -> str:
+    """Return the tenants and the stages that a token can access in words."""
+    tenant, _, stage = scope.partition(stages.SEPARATOR)
+    return f"{f'tenant {tenant}' if tenant else 'all tenants'}, {f'stage {stage}' if stage else 'all stages'}"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda.api import client, responses, targets
+from kn_lambda.api import client, responses, targets, transport
 from kn_lambda.commands import build, env_restore
 from kn_lambda.config.settings import Settings
 from kn_lambda.deployments import progress, restoration, rollout
@@ -32,7 +32,7 @@ def here(home):
 @pytest.fixture
 def clock(monkeypatch):
     clock = Clock()
-    for module in (client, progress, responses, rollout, restoration, build, env_restore, file_changes):
+    for module in (transport, progress, responses, rollout, restoration, build, env_restore, file_changes):
         monkeypatch.setattr(module, "time", clock)
     return clock
 

@@ -10,8 +10,9 @@ import pytest
 
 from kn_common.ports import reserve_port
 from kn_lambda.api import responses
-from kn_lambda.api.client import Service, build_event
+from kn_lambda.api.client import Service
 from kn_lambda.api.proxies import Endpoint
+from kn_lambda.api.transport import TIMEOUT_SECONDS, build_event
 from kn_lambda.config.settings import Settings
 from kn_lambda.errors import Exit
 from service import VERSION
@@ -190,7 +191,7 @@ def test_retries_after_an_attempt_that_took_a_minute(server, service, clock):
     def time_out_once(request):
         if len(server.seen) > 1:
             return DONE
-        clock.now += responses.RETRY_TIMEOUT_SECONDS
+        clock.now += TIMEOUT_SECONDS
         return None
 
     server.handler = time_out_once

@@ -2,7 +2,7 @@
 
 import json
 
-from kn_lambda.api.client import connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.commands.deploy import build_event_data
 from kn_lambda.config.settings import resolve_settings
 from kn_lambda.errors import Exit

@@ -8,7 +8,7 @@ from argparse import Namespace
 
 import pytest
 
-from kn_lambda.api.client import connect_service
+from kn_lambda.api.connection import connect_service
 from kn_lambda.api.function_secrets import ClusterSecret, SecretOwner
 from tests.kn_lambda.cli_helpers import write_files
 from tests.on_the_path import needs
