@@ -2694,7 +2694,7 @@ components:
               tenant: {type: string}
               core_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The CPU requests of pods times their lifetimes.}
               gib_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The memory requests of pods times their lifetimes.}
-              invocations: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Reported by the tenant's pods.}
+              invocations: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: "The number of attempts, as reported by the tenant's pods. Each retry of an invocation counts again."}
     Tokens:
       type: object
       properties: {tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}, count: {type: integer}}

@@ -44,6 +44,7 @@ HELD: Final = "held"
 """The status of a deployment that must pass a replay test."""
 ACCEPTED: Final = "accepted"
 """The status of an event that the Broker has accepted. The sender does not wait for the result."""
+_MAX_NAMED_SUBSCRIBERS: Final = 10
 _IMAGE_REUSE_NOTE: Final = "; only the code changed, so the rest of the image is reused"
 
 
@@ -331,6 +332,8 @@ def acknowledged(kind: str) -> Reply:
 def event_published(meta: EventMeta, subscribers: Sequence[str]) -> Reply:
     """Reply to a published event. `subscribers` are the functions that its sender may know about."""
     names = " and ".join(filter(None, (", ".join(subscribers[:-1]), *subscribers[-1:]))) or "its subscribers"
+    if len(subscribers) > _MAX_NAMED_SUBSCRIBERS:
+        names = f"{len(subscribers)} functions"
     if meta.dry_run:
         fields: dict[str, object] = {"takers": list(subscribers), "changes": {}, "steps": []}
         message, public = (

@@ -132,7 +132,15 @@ class CustomEventRouter:
 
     def no_subscriber_error(self, attributes: Mapping[str, Any]) -> InvalidEvent:
         """Return the error for an event without subscribers. It names only its own tenant's types."""
-        return unsubscribed_type_error(attributes["type"], self._subscribers.types_of(tenant_of(attributes)))
+        tenant = tenant_of(attributes)
+        error = unsubscribed_type_error(attributes["type"], self._subscribers.types_of(tenant))
+        if tenant or not self.subscribers_in_other_tenants(attributes):
+            return error
+        return InvalidEvent(
+            f"{TENANT_ATTRIBUTE}: the event names no tenant, so it reaches none of its subscribers and was "
+            "not published; set this attribute, or use a source that functionSharedSources lists",
+            public=error.public or error.message,
+        )
 
     def preview_routing(self, event: FunctionDeploy) -> list[str]:
         """Describe, for a plan, which functions subscribe to the events that a function gets and publishes.

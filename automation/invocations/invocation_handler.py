@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
-from automation.events.function_ids import tenant_of
 from automation.events.model import CustomEvent, FunctionId, Invocation, JobStart, Reply, ResponseEvent
 from automation.functions import replies
 from automation.invocations.custom_events import CustomEventRouter, contains_events
@@ -89,16 +88,16 @@ class InvocationHandler:
         return reply
 
     async def _publish(self, event: CustomEvent) -> Reply:
-        """Publish an event to the Broker, and reply with the subscribers in its tenant."""
+        """Publish an event to the Broker, and reply with its subscribers.
+
+        Only a shared source reaches other tenants, and a tenant's credential cannot use one.
+        """
         subscribers = await self.custom_events.subscribers_of(event.attributes)
         if not subscribers:
             raise self.custom_events.no_subscriber_error(event.attributes)
-        tenant = tenant_of(event.attributes)
         if not event.meta.dry_run:
             await self.custom_events.publish(event)
-        return replies.event_published(
-            event.meta, [str(subscriber) for subscriber in subscribers if subscriber.third_party_id == tenant]
-        )
+        return replies.event_published(event.meta, [str(subscriber) for subscriber in subscribers])
 
     def _start_follow_up(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Start a task that only `drain` waits for."""

@@ -29,7 +29,7 @@ _COLUMNS: Final = {
 _TOTALS: Final = (
     ("core_hours", "CORE-HOURS", ".3f"),
     ("gib_hours", "GIB-HOURS", ".3f"),
-    ("invocations", "INVOCATIONS", "d"),
+    ("invocations", "ATTEMPTS", "d"),
 )
 """The field, column and number format of each total of a period."""
 _MAX_LISTED_GAPS: Final = 3

@@ -536,7 +536,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),
         _flag(
             "--since",
-            "show core-hours, GiB-hours and invocations since a date or for a duration, such as 30d",
+            "show core-hours, GiB-hours and attempts since a date or for a duration, such as 30d",
             "TIME",
         ),
         _flag("--until", "end the period of --since before this date or time (default: now)", "TIME"),

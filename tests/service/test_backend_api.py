@@ -8,10 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from automation.events.model import FunctionId
+from automation.invocations.subscribers import Subscription
 from components import naming
 from components.settings.approval_rules import GateSettings
+from components.settings.functions import FunctionSettings
 from tests.service.clients import Client, error_text
-from tests.service.messages import TYPE_PREFIX
+from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import BEARER, TOKEN_LINES, bearer, client_of
 from tests.service.test_releases import Platform, handler
 from tests.service.test_stages import send
@@ -209,3 +211,19 @@ async def test_token_invokes_on_the_same_route_everywhere(make, ports):
         assert (await backend.post("/functions/tp1/p1", json={"item": 1})).status_code == status, holder
 
     assert [event["data"]["payload"] for _, event, _ in world.functions.called] == [{"item": 1}] * 2
+
+
+async def test_operator_learns_whom_an_event_without_a_tenant_reaches(make):
+    world = make(holder="rights=deploy", settings={"functions": FunctionSettings(shared_sources=("chain",))})
+    world.automation.custom_events._watcher.require_loaded = lambda: None
+    for tenant in ("acme", "shop"):
+        world.automation.subscribers.put(FunctionId(tenant, "parser"), Subscription('[{"type": "block"}]'))
+
+    async def publish(source, headers=BEARER):
+        return await client_of(world, headers).post_event(structured("block", {}, source=source), "/events")
+
+    assert (await publish("chain")).json()["takers"] == ["acme/parser", "shop/parser"]
+    assert "names no tenant" in error_text(await publish("other"), 400)
+    assert "acme" not in (await publish("chain", {})).text
+    world.write_tokens("rights=deploy tenant=acme")
+    assert "shop" not in error_text(await publish("chain"), 403)
