@@ -72,6 +72,10 @@ NAMES = {
         secret unwrap
     """,
     "automation.adapters.automation_api": "AutomationApiEngine CliMissing",
+    "kn_lambda": """
+        AccessDenied Client ClientError Deployment DeploymentFailed InvalidRequest InvocationFailed NotFound
+        Pending PublishedEvent Unavailable
+    """,
     "kn_lambda.pulumi": "Function FunctionArgs FunctionComponent Platform PlatformSettings Provider",
 }
 COMMANDS = (

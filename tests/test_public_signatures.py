@@ -15,7 +15,7 @@ import pytest
 from tests.test_public_imports import NAMES
 
 RELEASED = Path(__file__).with_name("public_signatures.txt")
-PACKAGES = ("automation", "components", "engine", "kn_common")
+PACKAGES = ("automation", "components", "engine", "kn_common", "kn_lambda")
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 

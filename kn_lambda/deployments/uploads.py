@@ -22,7 +22,7 @@ from kn_lambda.api.client import Service
 from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
-from kn_lambda.project.gitignore import FUNCIGNORE
+from kn_lambda.project.ignore_patterns import FUNCIGNORE
 from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project.project_files import Contents, collect_contents, pack
 from kn_lambda.terminal.output import Output, sanitize, summarize_names

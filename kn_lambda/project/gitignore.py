@@ -10,32 +10,21 @@ An ignored file is still uploaded if the handler, a manifest or a build referenc
 ignored, such as a `dist/` that `main` in package.json references.
 """
 
-import contextlib
 import os
 import posixpath
 import re
 import unicodedata
-import warnings
 from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kn_common import textfiles
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import git
+from kn_lambda.project.ignore_patterns import ENV_FILE_PATTERNS, FUNCIGNORE, GITIGNORE, compile_patterns
 
-if TYPE_CHECKING:
-    from pathspec import GitIgnoreSpec
-
-FUNCIGNORE: Final = ".funcignore"
-_GITIGNORE: Final = ".gitignore"
 _GIT_DIR: Final = ".git"
-_ENV_FILE_PATTERNS: Final = (
-    ".env*",
-    *(f"!.env*.{kind}" for kind in ("example", "sample", "template", "dist")),
-)
-"""Files that conventionally contain secrets, except the templates that are meant to be shared."""
 _WILDCARD_PROBE: Final = "\0"
 """A file name that only match-all patterns match."""
 MODULES: Final = "node_modules"
@@ -63,14 +52,14 @@ _MISSING_NAME: Final = re.compile(r"['\"`]([^'\"`\n]+)['\"`]|\b(?:open|pattern|p
 
 def funcignore_decisions(folder: Path, paths: Iterable[str]) -> dict[str, bool]:
     """Return the files that `.funcignore` excludes (False) or explicitly includes (True)."""
-    spec = _compile_patterns(_read_ignore_file(folder / FUNCIGNORE))
+    spec = compile_patterns(_read_ignore_file(folder / FUNCIGNORE))
     matches = {path: spec.check_file(path).include for path in paths}
     return {path: not ignored for path, ignored in matches.items() if ignored is not None}
 
 
 def env_files(paths: Iterable[str]) -> set[str]:
     """Return the files that conventionally contain secrets."""
-    return set(_compile_patterns(_ENV_FILE_PATTERNS).match_files(paths))
+    return set(compile_patterns(ENV_FILE_PATTERNS).match_files(paths))
 
 
 def ignored_by_git(
@@ -135,11 +124,9 @@ def ignored_by_name(folder: Path, paths: Iterable[str], exempt_name: str = _WILD
     """
     lines = [line for directory in reversed(folders_up_to_root(folder)) for line in _patterns_for(directory)]
     applicable = [
-        line
-        for line in lines
-        if line.startswith("!") or not _compile_patterns([line]).match_file(exempt_name)
+        line for line in lines if line.startswith("!") or not compile_patterns([line]).match_file(exempt_name)
     ]
-    spec = _compile_patterns(applicable)
+    spec = compile_patterns(applicable)
     return {path for path in paths if spec.match_file(PurePosixPath(path).name)}
 
 
@@ -154,8 +141,8 @@ def _split_names(output: bytes | None) -> list[str] | None:
 
 def _ignored_by_patterns(folder: Path, paths: Collection[str], parents: Iterable[Path]) -> set[str]:
     """Return the files matched by the ignore files in a folder and its parents."""
-    nested = {(folder / path).parent for path in paths if PurePosixPath(path).name == _GITIGNORE}
-    specs = {directory: _compile_patterns(_patterns_for(directory)) for directory in {*nested, *parents}}
+    nested = {(folder / path).parent for path in paths if PurePosixPath(path).name == GITIGNORE}
+    specs = {directory: compile_patterns(_patterns_for(directory)) for directory in {*nested, *parents}}
 
     def is_ignored(path: Path) -> bool:
         decisions = (
@@ -190,7 +177,7 @@ def _patterns_for(folder: Path) -> Iterator[str]:
         home = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
         yield from _read_ignore_file(home / "git" / "ignore")
         yield from _read_ignore_file(folder / _GIT_DIR / "info" / "exclude")
-    yield from _read_ignore_file(folder / _GITIGNORE)
+    yield from _read_ignore_file(folder / GITIGNORE)
 
 
 def _read_ignore_file(path: Path) -> list[str]:
@@ -204,18 +191,6 @@ def _read_ignore_file(path: Path) -> list[str]:
 def normalize_nfc(text: str) -> str:
     """Return a string in Unicode NFC. macOS may return file names in another form."""
     return unicodedata.normalize("NFC", text)
-
-
-def _compile_patterns(lines: Iterable[str]) -> "GitIgnoreSpec":
-    """Compile ignore patterns, skipping invalid ones as Git does."""
-    from pathspec import GitIgnoreSpec
-    from pathspec.patterns.gitignore.spec import GitIgnoreSpecPattern
-
-    patterns = []
-    for line in lines:
-        with contextlib.suppress(ValueError, re.error), warnings.catch_warnings(action="ignore"):
-            patterns.append(GitIgnoreSpecPattern(line))
-    return GitIgnoreSpec(patterns)
 
 
 def referenced_files(folder: Path, files: Mapping[str, Path], ignored: Set[str], handler: str) -> set[str]:

@@ -29,7 +29,8 @@ from automation.source.nodejs_build_scripts import build_script_name
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import function_folders, gitignore
 from kn_lambda.project.durable_functions import file_with_sdk
-from kn_lambda.project.gitignore import FUNCIGNORE, MODULES, referenced_files
+from kn_lambda.project.gitignore import MODULES, referenced_files
+from kn_lambda.project.ignore_patterns import FUNCIGNORE
 from kn_lambda.terminal.output import summarize_names
 
 _COMPRESSION_LEVEL: Final = 6

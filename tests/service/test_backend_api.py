@@ -215,7 +215,6 @@ async def test_token_invokes_on_the_same_route_everywhere(make, ports):
 
 async def test_operator_learns_whom_an_event_without_a_tenant_reaches(make):
     world = make(holder="rights=deploy", settings={"functions": FunctionSettings(shared_sources=("chain",))})
-    world.automation.custom_events._watcher.require_loaded = lambda: None
     for tenant in ("acme", "shop"):
         world.automation.subscribers.put(FunctionId(tenant, "parser"), Subscription('[{"type": "block"}]'))
 

@@ -1,0 +1,382 @@
+"""The Python client of the control plane. See docs/reference/python-client.md."""
+
+import hashlib
+import json
+import math
+import os
+import re
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, TypeVar, cast
+
+from kn_lambda.api.responses import Response
+from kn_lambda.api.transport import (
+    CLOUDEVENT_MEDIA_TYPE,
+    RECORD_ONLY,
+    SOURCE,
+    TIMEOUT_SECONDS,
+    Transport,
+    build_event,
+    build_path,
+    function_path,
+)
+from kn_lambda.redaction import register_token
+from kn_lambda.sdk import archives
+from kn_lambda.sdk.errors import (
+    DeploymentFailed,
+    InvalidRequest,
+    InvocationFailed,
+    Pending,
+    Unavailable,
+    translate_errors,
+)
+
+_PRODUCTION: Final = "production"
+_WAIT_SECONDS: Final = 900.0
+_MAX_POLL_SECONDS: Final = 30
+_MAX_PAGE_SIZE: Final = 100
+_PLATFORM_TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
+_SECRETS_IN_PROGRESS: Final = ("applying", "restarting", "restoring")
+_ID: Final = re.compile(r"(?!.*\.\.)[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
+
+_Json = TypeVar("_Json")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Deployment:
+    """A deployment that is ready."""
+
+    id: str
+    revision: int
+    url: str
+    """The public URL, or else the one inside the cluster."""
+    notes: tuple[str, ...] = ()
+    """Remarks of the control plane, such as on settings that it has ignored."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PublishedEvent:
+    """An event that the platform has accepted."""
+
+    id: str
+    subscribers: tuple[str, ...]
+
+
+class Client:
+    """Deploys and runs functions, whose names are `TENANT/NAME`. Thread-safe. Methods raise ClientError."""
+
+    def __init__(self, url: str, token: str, *, timeout: float = TIMEOUT_SECONDS) -> None:
+        """`timeout` limits the wait for each response, and the time for its retries, in seconds."""
+        if not re.fullmatch(r"[!-~]+", token := token.strip()):
+            raise InvalidRequest("the token is empty or has an invalid character; pass only the token")
+        if not 0 < timeout < math.inf:
+            raise InvalidRequest(f"invalid timeout {timeout!r}; allowed: a positive number of seconds")
+        register_token(token)
+        self._poll_seconds = min(_MAX_POLL_SECONDS, timeout / 2)
+        with translate_errors():
+            self._transport = Transport(url, token, timeout=timeout)
+
+    def deploy(
+        self,
+        name: str,
+        code: str | Mapping[str, str | bytes] | bytes | os.PathLike[str],
+        *,
+        spec: Mapping[str, Any] | None = None,
+        use_function_yaml: bool = False,
+        stage: str = _PRODUCTION,
+        timeout: float = _WAIT_SECONDS,
+    ) -> Deployment:
+        """Deploy code, and wait until it is ready.
+
+        `code` is a Python handler's source, files by path, an archive, or the Path of an archive or a folder.
+        `spec` and `use_function_yaml` replace all settings. Without them, the function keeps its settings.
+        """
+        function = _qualify_name(name, stage)
+        archive = archives.pack({"handler.py": code} if isinstance(code, str) else code)
+        with translate_errors(DeploymentFailed):
+            stored = self._transport.store_archive(function, archive, hashlib.sha256(archive).hexdigest())
+        return self._deploy(function, {"type": "s3", "s3": stored}, spec, use_function_yaml, timeout)
+
+    def promote(
+        self,
+        name: str,
+        *,
+        from_stage: str,
+        revision: int | None = None,
+        spec: Mapping[str, Any] | None = None,
+        use_function_yaml: bool = False,
+        stage: str = _PRODUCTION,
+        timeout: float = _WAIT_SECONDS,
+    ) -> Deployment:
+        """Deploy the image that runs in another stage, and wait. The settings are as for `deploy`."""
+        source = {"type": "stage", "stage": _without_none(name=from_stage, revision=revision)}
+        return self._deploy(_qualify_name(name, stage), source, spec, use_function_yaml, timeout)
+
+    def rollback(
+        self,
+        name: str,
+        *,
+        revision: int | None = None,
+        stage: str = _PRODUCTION,
+        timeout: float = _WAIT_SECONDS,
+    ) -> Deployment:
+        """Restore a revision, by default the previous one that worked, and wait until it is ready."""
+        function = _qualify_name(name, stage)
+        with translate_errors():
+            reply = self._send_command("function.rollback", function, _without_none(revision=revision))
+        return self._follow(function, reply, timeout)
+
+    def wait(
+        self, name: str, id: str, *, stage: str = _PRODUCTION, timeout: float = _WAIT_SECONDS
+    ) -> Deployment:
+        """Continue to wait for a deployment that has raised Pending."""
+        return self._follow(_qualify_name(name, stage), {"event_id": id}, timeout)
+
+    @translate_errors()
+    def delete(self, name: str, *, stage: str = _PRODUCTION) -> None:
+        """Delete a function, if it exists."""
+        self._send_command("service.delete", _qualify_name(name, stage), {})
+
+    @translate_errors()
+    def invoke(self, name: str, payload: Any = None, *, stage: str = _PRODUCTION) -> Any:
+        """Invoke a function with a JSON value, and return the handler's return value."""
+        response = self._request("POST", function_path(_qualify_name(name, stage)), payload, repeatable=False)
+        reply = response.json()
+        if error := reply.get("error"):
+            raise InvocationFailed(error["message"], status=response.status, code=error["code"])
+        if "run_id" in reply:
+            raise Pending(reply["message"], id=reply["run_id"])
+        return _to_plain(reply["result"].get("body"))
+
+    @translate_errors()
+    def publish(
+        self,
+        type: str,
+        data: Any = None,
+        *,
+        tenant: str | None,
+        stage: str = _PRODUCTION,
+        source: str = SOURCE,
+        id: str = "",
+    ) -> PublishedEvent:
+        """Publish an event to a tenant's subscribers. With `tenant=None`, a shared source reaches all."""
+        if type.startswith(_PLATFORM_TYPES):
+            raise InvalidRequest(f"the type {type!r} belongs to the platform; use a type such as order.paid")
+        if tenant is None and stage != _PRODUCTION:
+            raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
+        tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
+        event = build_event(type, data, id=id, thirdpartyid=tenant_id) | {"source": source}
+        reply = self._request("POST", "/events", event, repeatable=False).json()
+        return PublishedEvent(id=event["id"], subscribers=tuple(reply["takers"]))
+
+    @translate_errors()
+    def get_logs(self, name: str, *, tail: int = 100, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
+        """Return the last lines of a function's log, oldest first."""
+        lines = []
+        path = function_path(_qualify_name(name, stage), "logs")
+        for kind, data, _ in self._transport.stream_events(path, tail=str(tail)):
+            if kind == "unread":
+                raise Unavailable(json.loads(data)["message"])
+            if kind == "message":
+                lines.append(json.loads(data))
+        return lines
+
+    @translate_errors()
+    def list_runs(self, name: str, *, limit: int = 100, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
+        """Return a function's recorded runs, newest first."""
+        tenant_id, function = _qualify_name(name, stage).split("/")
+        query = {"third_party_id": tenant_id, "parser_id": function, "all": "true"}
+        runs: list[dict[str, Any]] = []
+        while len(runs) < limit:
+            page = self._transport.get("/runs", limit=min(limit - len(runs), _MAX_PAGE_SIZE), **query)
+            runs += page["runs"]
+            if not page["continue"]:
+                break
+            query["continue"] = page["continue"]
+        return _to_plain(runs)
+
+    @translate_errors()
+    def get_run(self, id: str) -> dict[str, Any]:
+        """Return a run with its event and its result."""
+        return _to_plain(self._transport.get(build_path("runs", id)))
+
+    @translate_errors()
+    def set_secrets(
+        self,
+        owner: str,
+        values: Mapping[str, str],
+        *,
+        stage: str = _PRODUCTION,
+        timeout: float = _WAIT_SECONDS,
+    ) -> None:
+        """Store secrets for a function or a tenant, and wait until the functions that use them restart."""
+        path = _secrets_path(owner, stage)
+        change = self._request("POST", path, {"values": dict(values)}, repeatable=False).json()
+        for _ in _poll(timeout):
+            if change["status"] in _SECRETS_IN_PROGRESS:
+                change = self._transport.get(build_path("secret-changes", change["id"]))
+            if change["status"] not in _SECRETS_IN_PROGRESS:
+                break
+        else:
+            raise Pending("the functions are still restarting", id=change["id"])
+        if change["status"] == "parked":
+            raise Pending(f"the change is pending approval: {change['id']}", id=change["id"])
+        failures = [
+            each["message"] or each["name"] for each in change["restarts"] if each["result"] == "failed"
+        ]
+        if failures or change["status"] != "applied":
+            outcome = f"the change of secrets was {change['status'].replace('_', ' ')}"
+            raise DeploymentFailed("; a restart failed: ".join([outcome, *failures]), code=change["status"])
+
+    @translate_errors()
+    def list_secrets(self, owner: str, *, stage: str = _PRODUCTION) -> list[str]:
+        """Return the keys of a function's or a tenant's secrets."""
+        return list(self._transport.get(_secrets_path(owner, stage))["keys"])
+
+    @translate_errors()
+    def delete_secret(self, owner: str, key: str, *, stage: str = _PRODUCTION) -> None:
+        """Delete a secret that no function uses."""
+        self._transport.request("DELETE", _secrets_path(owner, stage) + build_path(key))
+
+    @translate_errors()
+    def get_usage(
+        self, tenant: str | None = None, *, since: datetime | None = None, until: datetime | None = None
+    ) -> dict[str, Any]:
+        """Return the usage report of one tenant or of all. The default period is the current month."""
+        times = _without_none(since=since, until=until)
+        query = {name: value.astimezone(UTC).isoformat() for name, value in times.items()}
+        tenant_id = None if tenant is None else _check_id(tenant)
+        return _to_plain(self._transport.get("/usage", third_party_id=tenant_id, **query))
+
+    @translate_errors()
+    def list_tenants(self) -> list[dict[str, Any]]:
+        """Return the tenants with their states and quotas."""
+        return _to_plain(list(self._transport.get("/tenants")["tenants"]))
+
+    @translate_errors()
+    def set_tenant(
+        self, tenant: str, *, quotas: Mapping[str, int | None] | None = None, suspended: bool | None = None
+    ) -> None:
+        """Create or change a tenant. An omitted argument leaves its setting as it is."""
+        body = _without_none(quotas=None if quotas is None else dict(quotas), suspended=suspended)
+        self._request("PUT", build_path("tenants", _check_id(tenant)), body)
+
+    @translate_errors()
+    def delete_tenant(
+        self, tenant: str, *, dry_run: bool = False, timeout: float = _WAIT_SECONDS
+    ) -> dict[str, Any]:
+        """Delete everything of a tenant in all stages, wait for that, and report what remains."""
+        path = build_path("tenants", _check_id(tenant))
+        for _ in _poll(timeout):
+            response = self._transport.request("DELETE", path, query={"dry_run": dry_run and "true"})
+            if response.status == 200:
+                return _to_plain(response.json())
+            if plans := response.json()["pending_approvals"]:
+                raise Pending(f"the deletion is pending approval: {', '.join(plans)}", id=tenant)
+        raise Pending(f"tenant {tenant} is still being deleted", id=tenant)
+
+    def _deploy(
+        self,
+        function: str,
+        source: dict[str, Any],
+        spec: Mapping[str, Any] | None,
+        use_function_yaml: bool,
+        timeout: float,
+    ) -> Deployment:
+        if spec and "source" in spec:
+            raise InvalidRequest(
+                "spec.source is not allowed, because the arguments select the code; remove it"
+            )
+        if use_function_yaml:
+            source["useFunctionYaml"] = True
+        command = "service.update" if spec is None and not use_function_yaml else "function.deploy"
+        with translate_errors(DeploymentFailed):
+            reply = self._send_command(command, function, {"spec": {**(spec or {}), "source": source}})
+        return self._follow(function, reply, timeout)
+
+    def _send_command(self, command: str, function: str, data: Mapping[str, Any]) -> dict[str, Any]:
+        """Send a command. The control plane recognizes a retry by the event's ID."""
+        event = build_event(f"io.knative.lambda.command.{command}", data, subject=function)
+        del event["time"]  # With a slow clock, the command would be skipped as outdated.
+        reply = self._request("POST", "/events", event).json()
+        if reply["status"] == "parked":
+            raise Pending(f"The change is pending approval: {reply['plan_id']}", id=event["id"])
+        return reply
+
+    @translate_errors()
+    def _follow(self, function: str, reply: Mapping[str, Any], timeout: float) -> Deployment:
+        event_id, message = reply["event_id"], ""
+        for remaining in _poll(timeout):
+            seconds = int(min(remaining, self._poll_seconds))
+            found = self._transport.get(
+                function_path(function), deployment=event_id, wait=seconds, **RECORD_ONLY
+            )
+            if "deployment" not in found:
+                raise Pending("a control plane older than 0.4 reports no outcome; upgrade it", id=event_id)
+            state, message = found["deployment"]["state"], found["deployment"]["message"]
+            if state == "ready":
+                url, notes = found.get("public_url") or found["url"], tuple(reply.get("notes", ()))
+                return Deployment(id=event_id, revision=found["revision"], url=url, notes=notes)
+            if state in ("failed", "superseded"):
+                log = (found["build"] or {}).get("logs_preview") if state == "failed" else ""
+                raise DeploymentFailed(message, code=state, build_log=log or "")
+            if state == "blocked":
+                break
+        raise Pending(message, id=event_id)
+
+    def _request(self, method: str, path: str, body: Any, *, repeatable: bool = True) -> Response:
+        try:
+            content = json.dumps(body, allow_nan=False).encode()
+        except (TypeError, ValueError) as error:
+            raise InvalidRequest(f"cannot send the data as JSON: {error}") from error
+        headers = {"Content-Type": CLOUDEVENT_MEDIA_TYPE if path == "/events" else "application/json"}
+        return self._transport.request(method, path, content, headers=headers, repeatable=repeatable)
+
+
+def _poll(timeout: float) -> Iterator[float]:
+    """Yield the remaining seconds at once, and then at most once a second until the timeout."""
+    deadline = time.monotonic() + timeout
+    while True:
+        started_at = time.monotonic()
+        yield max(0.0, deadline - started_at)
+        if time.monotonic() >= deadline:
+            return
+        time.sleep(max(0.0, min(started_at + 1, deadline) - time.monotonic()))
+
+
+def _check_id(text: str) -> str:
+    """Reject an ID that could select another tenant, stage or route, because it may come from a customer."""
+    if not _ID.fullmatch(text):
+        raise InvalidRequest(
+            f"invalid name {text[:100]!r}; allowed: 1 to 63 letters, digits, '.', '-' and '_', starting and "
+            "ending with a letter or digit, without '..'"
+        )
+    return text
+
+
+def _qualify_tenant(tenant: str, stage: str) -> str:
+    return _check_id(tenant) + ("" if stage == _PRODUCTION else f"..{_check_id(stage)}")
+
+
+def _qualify_name(name: str, stage: str) -> str:
+    tenant, slash, function = name.partition("/")
+    if not slash:
+        raise InvalidRequest(f"invalid function {name[:100]!r}; use TENANT/NAME, such as acme/parser")
+    return f"{_qualify_tenant(tenant, stage)}/{_check_id(function)}"
+
+
+def _secrets_path(owner: str, stage: str) -> str:
+    if "/" in owner:
+        return function_path(_qualify_name(owner, stage), "secrets")
+    return build_path("tenants", _qualify_tenant(owner, stage), "secrets")
+
+
+def _without_none(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def _to_plain(value: _Json) -> _Json:
+    """Return a value with ordinary dictionaries. Those of a response raise the transport's errors."""
+    return cast("_Json", json.loads(json.dumps(value)))

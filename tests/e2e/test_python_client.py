@@ -1,0 +1,86 @@
+"""`kn_lambda.Client` against the local platform."""
+
+import asyncio
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from kn_lambda import Client, DeploymentFailed, InvocationFailed, NotFound, Pending
+from local.api_tokens import tokens_file
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+PARSER = """
+import os
+FACTOR = int(os.environ["FACTOR"])
+
+def handler(event):
+    print("parsing", event["amount"])
+    return {"total": event["amount"] * FACTOR}
+"""
+FILES = {"parser.py": PARSER, "function.yaml": "spec: {secrets: [FACTOR], on: [transfer.seen]}"}
+
+
+def deploy_and_run(client, tenant, name):
+    with pytest.raises(DeploymentFailed, match="no value is stored for FACTOR"):
+        client.deploy(name, FILES, use_function_yaml=True)
+    client.set_secrets(tenant, {"FACTOR": "2"})
+    assert client.deploy(name, FILES, use_function_yaml=True).revision == 1
+
+    with ThreadPoolExecutor(4) as threads:
+        results = threads.map(lambda amount: client.invoke(name, {"amount": amount}), range(4))
+        assert [result["total"] for result in results] == [0, 2, 4, 6]
+    with pytest.raises(InvocationFailed, match="amount"):
+        client.invoke(name, {})
+
+    client.delete(name)
+    client.delete_secret(tenant, "FACTOR")
+    assert client.list_secrets(tenant) == []
+    with pytest.raises(NotFound):
+        client.invoke(f"{tenant}/missing")
+
+
+def promote_fail_and_roll_back(client, tenant, name):
+    client.set_secrets(name, {"FACTOR": "1"}, stage="test")
+    client.set_secrets(name, {"FACTOR": "2"})
+    try:
+        tested = client.deploy(name, FILES, use_function_yaml=True, stage="test", timeout=0)
+    except Pending as pending:
+        tested = client.wait(name, pending.id, stage="test")
+    client.promote(name, from_stage="test", revision=tested.revision, use_function_yaml=True)
+
+    with pytest.raises(DeploymentFailed, match=r"(?s)handler\.py.*line 1"):
+        client.deploy(name, "def handler(:\n")
+    with pytest.raises(DeploymentFailed) as failure:
+        client.deploy(
+            name,
+            FILES | {"requirements.txt": "--no-index\nmissing-package"},
+        )
+    assert "missing-package" in failure.value.build_log
+    client.deploy(name, "def handler(event): return 'new'")
+    assert client.invoke(name) == "new"
+    client.rollback(name)
+    client.set_secrets(name, {"FACTOR": "3"})
+    assert client.invoke(name, {"amount": 1}) == {"total": 3}
+    with pytest.raises(DeploymentFailed, match="rolled back"):
+        client.set_secrets(name, {"FACTOR": "many"})
+
+    assert client.publish("transfer.seen", {"amount": 77}, tenant=tenant).subscribers == (name,)
+    eventually(lambda: any("parsing 77" in line["text"] for line in client.get_logs(name)))
+    [run] = eventually(lambda: client.list_runs(name, limit=1))
+    assert client.get_run(run["id"])["third_party_id"] == tenant
+    assert [usage["tenant"] for usage in client.get_usage(tenant)["tenants"]] == [tenant]
+    for stage in ("test", "production"):
+        client.delete(name, stage=stage)
+
+
+@pytest.mark.parametrize(
+    "scenario", [deploy_and_run, pytest.param(promote_fail_and_roll_back, marks=pytest.mark.long)]
+)
+async def test_backend_needs_only_the_client(session, scenario):
+    client = Client(session.addresses.service, tokens_file(session.addresses).read_text())
+    tenant = f"t{uuid.uuid4().hex[:8]}"
+
+    await asyncio.to_thread(scenario, client, tenant, f"{tenant}/parser")

@@ -1,0 +1,124 @@
+"""`kn_lambda.Client` against a scripted control plane: retries, errors, names and archives."""
+
+import io
+import pickle
+import subprocess
+import sys
+import tarfile
+
+import pytest
+
+from kn_lambda import AccessDenied, Client, InvalidRequest, NotFound, Pending, Unavailable
+from kn_lambda.sdk import archives
+from tests.kn_lambda.cli_helpers import ROOT, write_files
+from tests.tinyserver import Response, TinyServer
+
+NAME, TOKEN = "acme/parser", "backend-0123456789abcdef"
+BUSY = Response(503, {"error": "storage is unavailable"}, {"Retry-After": "1"})
+
+
+@pytest.fixture
+def plane(clock, monkeypatch, capsys):
+    monkeypatch.setattr("kn_lambda.sdk.client.time", clock)
+    with TinyServer() as plane:
+        plane.client = Client(plane.url, TOKEN)
+        yield plane
+    assert capsys.readouterr() == ("", "")
+
+
+def test_command_is_retried_with_its_id_until_the_timeout(plane):
+    plane.handler = lambda request: BUSY
+
+    with pytest.raises(Unavailable, match="storage is unavailable"):
+        Client(plane.url, TOKEN, timeout=20.5).delete(NAME)
+
+    assert (len(plane.requests), len({request.body["id"] for request in plane.requests})) == (21, 1)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client: client.invoke(NAME),
+        lambda client: client.publish("order.paid", tenant="acme"),
+        lambda client: client.set_secrets(NAME, {"KEY": "value"}),
+    ],
+)
+def test_request_that_may_have_taken_effect_is_not_retried(plane, call):
+    plane.answers = [Response(429, {"error": "slow down"}, {"Retry-After": "1"}), BUSY]
+
+    with pytest.raises(Unavailable):
+        call(plane.client)
+
+    assert len(plane.requests) == 2
+
+
+@pytest.mark.parametrize(
+    ("status", "kind"), [(400, InvalidRequest), (401, AccessDenied), (404, NotFound), (500, Unavailable)]
+)
+def test_error_is_typed_redacted_and_picklable(plane, status, kind):
+    plane.answers = [Response(status, {"error": f"bad {TOKEN}", "error_type": "why", "correlation_id": "1"})]
+
+    with pytest.raises(kind) as raised:
+        plane.client.list_tenants()
+
+    error = pickle.loads(pickle.dumps(raised.value))
+    assert (str(error), error.status, error.code) == ("bad [token]", status, "why")
+
+
+def test_wrong_server_is_unavailable(plane, nobody):
+    plane.answers = [Response(200, {"hello": "world"})]
+    for client in (plane.client, Client(nobody, TOKEN)):
+        with pytest.raises(Unavailable):
+            client.invoke(NAME)
+
+
+@pytest.mark.parametrize("state", ["in_progress", "blocked", None])
+def test_ready_phase_is_not_an_outcome(plane, state):
+    outcome = {"deployment": {"state": state, "message": "waiting"}} if state else {}
+    plane.handler = lambda request: Response(200, {"phase": "ready", **outcome})
+
+    with pytest.raises(Pending) as raised:
+        plane.client.wait(NAME, "event-1", timeout=3)
+
+    assert (raised.value.id, len(plane.requests)) == ("event-1", 4 if state == "in_progress" else 1)
+
+
+def test_invalid_argument_sends_nothing(plane, tmp_path):
+    client = plane.client
+    for call in (
+        lambda: client.invoke("parser"),
+        lambda: client.invoke("acme..test/parser"),
+        lambda: client.invoke("acme/parser/drift"),
+        lambda: client.invoke(NAME, stage=""),
+        lambda: client.invoke(NAME, {1, 2}),
+        lambda: client.deploy(NAME, tmp_path / "missing.zip"),
+        lambda: client.publish("order.paid", tenant=""),
+        lambda: client.publish("io.knative.lambda.command.service.delete", tenant="acme"),
+        lambda: client.get_usage(""),
+        lambda: client.delete_tenant("acme/secrets/KEY"),
+        lambda: Client("lambda.example", TOKEN),
+        lambda: Client(plane.url, f"Bearer {TOKEN}"),
+    ):
+        with pytest.raises(InvalidRequest):
+            call()
+    assert plane.requests == []
+
+
+def test_folder_is_packed_without_ignored_files_or_the_targets_of_links(tmp_path):
+    write_files(tmp_path, {"private/key": "the backend's key"})
+    folder = write_files(
+        tmp_path / "code", "app.py .env .git/HEAD env/pyvenv.cfg dist/a.js lib/a.log lib/b.py"
+    )
+    write_files(folder, {".gitignore": "dist/", "lib/.gitignore": "*.log", ".funcignore": "!dist/\n.*ignore"})
+    (folder / "link").symlink_to(tmp_path / "private")
+
+    with tarfile.open(fileobj=io.BytesIO(archives.pack(folder))) as archive:
+        assert archive.getnames() == ["app.py", "dist/a.js", "lib/b.py", "link"]
+        assert archive.getmember("link").issym()
+
+
+def test_program_can_have_modules_with_the_names_of_the_platforms_packages(tmp_path):
+    write_files(tmp_path, {f"{name}.py": "1 / 0" for name in ("service", "components", "automation")})
+    program = "import sys; path = [*sys.path]; from kn_lambda import *; assert sys.path == path"
+
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env={"PYTHONPATH": str(ROOT)}, check=True)
