@@ -82,7 +82,7 @@ paths:
         '504':
           description: The invoked function timed out.
           content: *event_errors
-      requestBody: &event_body
+      requestBody:
         required: true
         content:
           application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
@@ -116,25 +116,28 @@ paths:
         - `widens_access`: how the event lets more callers from the internet reach the function; null if it does not.
         - `gates`: the approval gates that the event would match.
       responses: *event_responses
-      requestBody: *event_body
+      requestBody: &structured_event
+        required: true
+        description: A structured event. Batches and the binary mode work as on `/`, but client generators need a single content type.
+        content: {application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}}
   /cloud-events:
     post:
       operationId: sendCloudEvents
       summary: Send an event
       responses: *event_responses
-      requestBody: *event_body
+      requestBody: *structured_event
   /cloudevents:
     post:
       operationId: sendCloudevents
       summary: Send an event
       responses: *event_responses
-      requestBody: *event_body
+      requestBody: *structured_event
   /build:
     post:
       operationId: sendBuild
       summary: Send an event
       responses: *event_responses
-      requestBody: *event_body
+      requestBody: *structured_event
   /foreign-events:
     post:
       operationId: takeForeignEvent
@@ -478,7 +481,7 @@ paths:
       security: [{token: []}]
       parameters:
       - {name: wait, in: query, schema: {type: integer, minimum: 0, maximum: 30, default: 0, description: 'Maximum time to wait for a change, in seconds.'}}
-      - {name: cold_starts, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false', description: Whether to include `cold_starts`. The ETag ignores it.}}
+      - {name: cold_starts, in: query, schema: {title: IncludeColdStarts, type: string, enum: ['true', 'false'], default: 'false', description: Whether to include `cold_starts`. The ETag ignores it.}}
       - {name: live_status, in: query, schema: {type: string, enum: ['true', 'false'], default: 'true', description: 'Whether `status` covers failed invocations, pending callbacks, the backlog and the Triggers. Without them, the request is faster.'}}
       - {name: deployment, in: query, schema: {type: string, minLength: 1, description: 'The ID of an event that has deployed the function. The response then has `deployment`, and `wait` waits while that is in progress.'}}
       - {name: If-None-Match, in: header, schema: {type: string}}
@@ -555,7 +558,7 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters: *dry_run
-      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
+      requestBody: {content: {application/octet-stream: {schema: {type: string, format: binary}}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
     delete:
       operationId: deleteSecret
       summary: Delete a key of a function's Secret. No function may be using it
@@ -628,7 +631,7 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters: *dry_run
-      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
+      requestBody: {content: {application/octet-stream: {schema: {type: string, format: binary}}}, description: The value. At most 127 KiB of UTF-8 without NUL bytes.}
     delete:
       operationId: deleteSharedSecret
       summary: Delete a key of a tenant's shared Secret. No function may be using it
@@ -807,7 +810,7 @@ paths:
             The logs of all the function's pods. As server-sent events, each log line has its timestamp as the ID and JSON (time, pod, revision, text)
             as the data. A `state` event reports that the function scaled to zero or is running again. An `unread` event lists the pods whose logs are
             temporarily unavailable. The last event is `end`, unless the log is followed.
-          content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
+          content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
         '401': *unauthorized
@@ -837,7 +840,7 @@ paths:
             The lines of all functions, in time order. As server-sent events, each has its timestamp as the ID and JSON (time, pod, revision, text,
             third_party_id, parser_id) as the data. An `unread` event names the logs that are temporarily unavailable. The last event is `end`, unless
             the log is followed.
-          content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
+          content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
         '401': *unauthorized
@@ -1112,7 +1115,7 @@ paths:
         '429': *too_many
         '500': *failure
         '503': *unavailable
-      requestBody: {required: true, content: {application/octet-stream: {schema: {description: 'A tar, tar.gz or zip archive of the function''s directory.'}}}}
+      requestBody: {required: true, content: {application/octet-stream: {schema: {type: string, format: binary, description: 'A tar, tar.gz or zip archive of the function''s directory.'}}}}
       security: [{token: []}]
     parameters:
     - *third_party_in_path
@@ -1170,7 +1173,7 @@ paths:
         '503': *unavailable
       parameters:
       - {name: Knative-Lambda-Pod, in: header, required: true, schema: {type: string}, description: The name of the build's pod.}
-      requestBody: {content: {application/json: {}}, description: The data of a build.complete or build.failed event in binary mode.}
+      requestBody: {content: {application/json: {schema: {}}}, description: The data of a build.complete or build.failed event in binary mode.}
   /invocation-records:
     post:
       operationId: sendInvocationRecords
@@ -1335,7 +1338,7 @@ paths:
           description: >-
             The logs of the run's pods, in the same format as a function's logs. For a run without its own pods, the logs of each invocation once it
             has finished.
-          content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
+          content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
         '401': *unauthorized
@@ -1436,7 +1439,7 @@ paths:
             The build log. As server-sent events, each log line has its line number as the ID, and comments keep the connection open. A `waits` event
             explains in `why` why the build pod is not scheduled yet. The last event, `end`, has the outcome. With Last-Event-ID, the log resumes
             after that line.
-          content: {text/event-stream: {}, text/plain: {schema: {type: string}}}
+          content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
         '204': {description: The client already has the whole log.}
         '400': *bad_request
         '401': *unauthorized
@@ -1519,11 +1522,22 @@ components:
         event_id: {type: string}
         correlation_id: {type: string}
         trace_id: {type: string}
+        notes: {type: array, items: {type: string}}
+        build_id: {type: string}
+        revision: {type: integer}
+        plan_id: {type: string}
+        run_id: {type: string}
+        takers: {type: array, items: {type: string}}
       required: [status, message, timestamp, event_id, correlation_id]
     FunctionAnswer:
       type: object
       description: The data of a response event. See GET /schemas.
-      properties: {functionName: {type: string}, invocationId: {type: string}, correlationId: {type: string}}
+      properties:
+        functionName: {type: string}
+        invocationId: {type: string}
+        correlationId: {type: string}
+        result: {type: object, properties: {statusCode: {type: integer}, body: {description: The handler's return value.}}}
+        error: {type: object, properties: {code: {type: string}, message: {type: string}, retryable: {type: boolean}}, required: [code, message]}
       required: [functionName, invocationId, correlationId]
     BatchAnswer: {type: object, properties: {results: {type: array, items: {type: object}}}, required: [results], additionalProperties: false}
     Build:
