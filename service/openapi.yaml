@@ -490,7 +490,7 @@ paths:
       summary: Invoke a function and wait for its response
       description: Needs a token with the `deploy` permission. On port 8081, a function of the same tenant needs no token.
       responses: *event_responses
-      security: [{token: []}]
+      security: [{token: []}, {}]
       requestBody: {content: {application/json: {schema: {}}}, description: The payload that the function receives as its event.}
     parameters: &function
     - &third_party_in_path

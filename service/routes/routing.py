@@ -137,7 +137,8 @@ def _enforce_policy(
         if not candidates:
             raise _wrong_port_error(port_roles)
         # If users and functions share a port, as on the local platform, the token tells them apart.
-        policy = candidates[0 if is_bearer(request.headers.get("authorization")) else -1]
+        is_function = len(candidates) > 1 and not is_bearer(request.headers.get("authorization"))
+        policy = candidates[-1 if is_function else 0]
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         started_at = time.monotonic()
         async with throttle.delay_rejections():
