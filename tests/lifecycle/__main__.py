@@ -20,9 +20,9 @@ from tests.lifecycle.search import list_features, play_seed, shrink
 
 
 def run_seed(without, seed):
-    """Return the name of the property that a seed breaks or None, and its commands."""
+    """Return the name of the property that a seed breaks or None, its commands, and the details."""
     played, violation = play_seed(seed, without)
-    return violation and violation.name, played
+    return violation and violation.name, played, str(violation)
 
 
 def search(arguments):
@@ -31,14 +31,15 @@ def search(arguments):
     count = failures = 0
     with multiprocessing.Pool(arguments.processes) as pool:
         results = pool.imap(partial(run_seed, arguments.without), seeds)
-        for seed, (name, played) in zip(seeds, results, strict=True):
+        for seed, (name, played, details) in zip(seeds, results, strict=True):
             count += 1
             failures += bool(name)
             if not name or any(name == known and used <= list_features(played) for known, used in printed):
                 continue
             if arguments.stop:
                 pool.terminate()
-            played, violation = shrink(play(played))
+            repeated = play(played)
+            played, violation = shrink(repeated) if repeated.violation else (played, f"only once: {details}")
             printed.append((name, list_features(played)))
             print(f"seed {seed}: {show(played)}\n    {violation}", flush=True)
             if arguments.stop:
