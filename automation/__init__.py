@@ -7,7 +7,7 @@
 - Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
 - The JSON that the control plane, the console and the CLI share: `api_types`.
-- Tenants: `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
+- Tenants: `tenants`, `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
 - Maintenance: `background`, `retention` and `periodic`. Earlier releases: `compat`.
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the

@@ -29,6 +29,7 @@ from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.function_ids import tenant_of
 from automation.events.model import (
     BuildRequest,
     BuildStart,
@@ -69,6 +70,7 @@ from automation.metering.meter import UsageMeter
 from automation.metering.report import UsageReports
 from automation.outbox import audit_log, cloudevents
 from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
+from automation.periodic.task_leases import TaskLease
 from automation.provenance.store import ProvenanceQueries
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
@@ -82,6 +84,10 @@ from automation.status import schedules
 from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.live_status import LiveStatus
 from automation.status.tenant_usage import TenantUsage
+from automation.tenants import deletion
+from automation.tenants.held_events import HeldEvents
+from automation.tenants.manager import TenantManager
+from automation.tenants.suspension import Suspensions
 from automation.updates import event_admission, event_processor, secret_rotation
 from automation.updates.event_queues import EventQueues
 from automation.updates.secret_rotation import SecretRotation
@@ -232,6 +238,7 @@ class Automation:
             broker=deps.broker,
             settings=settings,
             journals=deps.objects,
+            tenants=deps.tenants,
             system=system,
         )
         seconds = settings.call_seconds
@@ -239,7 +246,7 @@ class Automation:
         self.durable_checks = close_first(CompatibilityChecker(durable, deps.state, system))
         self._invocation_states = InvocationStateCache(deps.state, system)
         self.invoker = Invoker(
-            find_state=self._invocation_states.get,
+            find_state=self._find_invocable,
             broker=deps.broker,
             functions=deps.functions,
             process_exits=self.process_exits,
@@ -263,6 +270,27 @@ class Automation:
             periodic_tasks=self.periodic_tasks,
             readers=self.readers,
             system=system,
+        )
+
+        # Tenants.
+        self.held_events = HeldEvents(deps)
+        self.tenants = TenantManager(
+            deps=deps,
+            held_events=self.held_events,
+            audit_log=self.audit_log,
+            threads=self.readers,
+            start_task=start_task,
+        )
+        self.suspensions = Suspensions(
+            deps, self.held_events, self.process_observation, durable.executions.wake
+        )
+        self.tenant_deletions = deletion.TenantDeletions(
+            deps=deps,
+            stage_manager=self.stages,
+            tokens=self.stored_tokens,
+            lease=TaskLease(deps.task_cursor(deletion.TASK), clock, deletion.LEASE_TIME, system),
+            durable=durable,
+            delete_dead_letters=self._delete_dead_letters,
         )
 
         # Status and repairs.
@@ -344,6 +372,10 @@ class Automation:
             return replies.acknowledged(event.kind)
         if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
             self.schedules.record(event.function, str(event.metadata["schedule"]))
+        if (
+            isinstance(event, CustomEvent) and self.deps.tenants.cached
+        ):  # Publishing must not need the storage.
+            self.deps.tenants.require_active(tenant_of(event.attributes))
         if isinstance(event, Invocation | JobStart | CustomEvent):
             return await self._invocations.handle(event)
         event = event_admission.check_spec(event, self.deps.settings)
@@ -452,8 +484,9 @@ class Automation:
             state = await self.readers.call(self.deps.state, event.function)
             if state.is_gone:
                 await self.durable_runs.stop_all(event.function)
+                await self.tenants.forget(event.function)
         build_started = isinstance(event, BuildRequest) and reply.status == replies.STARTED
-        if settings.build_limits.are_set and not build_started:
+        if self.deps.build_queue.limits.are_set and not build_started:
             self.periodic_tasks.trigger(BUILDS)  # a build was queued, or a build slot was freed
         if reply.status in replies.ROLLED_OUT or (build_started and settings.pushes_images):
             self.periodic_tasks.trigger(ROLLOUTS)
@@ -464,7 +497,12 @@ class Automation:
         if self.purge_dead_letters:
             await self.purge_dead_letters(tenant_id)
 
+    def _find_invocable(self, function: FunctionId) -> FunctionState:
+        self.deps.tenants.require_active(function.owner, function)
+        return self._invocation_states.get(function)
+
     def _require_token_quota(self, tenant: str, existing: int) -> None:
+        self.deps.tenants.require_existing(tenant)
         self.deps.quotas.require(tenant, Quota.TOKENS, 1, existing)
 
     def _flush_outbox(self, stack: str) -> None:

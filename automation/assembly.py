@@ -15,6 +15,7 @@ module sets its interval. The tasks:
 - delete unused images and expired objects, and keep room on the in-cluster storage
 - reject expired plans
 - delete expired stages
+- suspend, resume and delete tenants
 - restart functions after a change of secrets, and restore the previous values if that fails
 - publish the returned events that were delayed
 - send the audit events of secrets and tokens
@@ -56,7 +57,6 @@ from automation.durable import journal
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind
-from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import ImageScanned, ReplayTestEnded
 from automation.invocations import delayed_events
 from automation.invocations.custom_events import MAX_CONCURRENT_DELIVERIES
@@ -74,6 +74,7 @@ from automation.periodic.polled_objects import PolledObjects
 from automation.periodic.task_leases import TaskLease
 from automation.plans import pending_plan_index
 from automation.ports import NULL_TRACER, Tracer
+from automation.quotas import tenant_records
 from automation.retention import expiry
 from automation.retention.holds import HoldFinder
 from automation.retention.volume import Eviction, StorageVolume
@@ -84,6 +85,7 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.status import health_alerts, schedules
+from automation.tenants import deletion, suspension
 from automation.updates import secret_rotation
 from components import naming
 from components.delivery_modes import AMQP
@@ -151,7 +153,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     pods = KubernetesFunctionLogs(settings)
     has_reports = settings.environment == "local" or not settings.triggers or settings.switching_to == AMQP
     resources = Resources()
-    return Dependencies(
+    deps: Dependencies = Dependencies(
         resources=resources,
         settings=settings,
         tracer=tracer,
@@ -182,7 +184,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         call_counts=resources.add(PrometheusCalls(prometheus, settings.namespace) if prometheus else None),
         calls=resources.add(_create_statistics_source(settings)),
         collected_logs=resources.add(
-            Loki(settings, lambda function: FunctionNames(stacks, objects).read(function).state)
+            Loki(
+                settings,
+                lambda function: deps.state(function),
+                lambda function: deps.tenants.read(function.owner).recreated_at,
+            )
         )
         if loki
         else None,
@@ -191,6 +197,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         workloads=resources.add(KubernetesWorkloads(settings)),
         not_durable=ConditionalWriteCheck(settings).unsupported_reason,
     )
+    return deps
 
 
 def _create_statistics_source(settings: AutomationSettings) -> StatisticsSource | None:
@@ -412,6 +419,14 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         ),
         PeriodicTask(schedules.TASK, automation.schedules.check, schedules.CHECK_SECONDS),
         PeriodicTask("fired schedules", automation.schedules.share, schedules.SHARE_SECONDS),
+        PeriodicTask(tenant_records.TASK, deps.tenants.poll, tenant_records.POLL_SECONDS),
+        PeriodicTask(
+            suspension.TASK,
+            automation.suspensions.run_once,
+            suspension.CHECK_SECONDS,
+            automation.suspensions.next_interval,
+        ),
+        PeriodicTask(deletion.TASK, automation.tenant_deletions.run_once, deletion.CHECK_SECONDS),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask(

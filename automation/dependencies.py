@@ -55,7 +55,7 @@ from automation.ports import (
     Tracer,
 )
 from automation.provenance.store import ProvenanceRecorder
-from automation.quotas import reservations
+from automation.quotas import reservations, tenant_records
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
@@ -76,7 +76,7 @@ from automation.settings import AutomationSettings
 from automation.status.backlogs import DeliveryReports
 from components.delivery_modes import AMQP
 from components.naming import LOGS
-from components.settings.tenant_quotas import MIB
+from components.settings.tenant_quotas import MIB, Quota
 from kn_common.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
@@ -157,7 +157,9 @@ class Dependencies:
             self.clock = self.system.now
         settings, clock, objects, system = self.settings, self.clock, self.objects, self.system
         self.archive = self.resources.add(Archive(objects, system))
-        self.build_queue = BuildQueueReader(self.builds, settings.build_limits, clock)
+        self.tenants = tenant_records.TenantRecords(objects, self.task_cursor(tenant_records.TASK), system)
+        build_limits = partial(self.tenants.override_limits, settings.build_limits, Quota.BUILDS)
+        self.build_queue = BuildQueueReader(self.builds, build_limits, clock)
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
         self.own_images = OwnImages(objects, settings)
@@ -210,7 +212,9 @@ class Dependencies:
         self.addresses = PublicAddresses(self.services, system)
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
         self.stage_expiries = Expiries(objects, system)
-        self.quotas = TenantQuotas(settings, reserved, self.stage_expiries, self.function_list, system)
+        self.quotas = TenantQuotas(
+            settings, self.tenants, reserved, self.stage_expiries, self.function_list, system
+        )
         self.storage_quota = StorageQuota(settings, self.store, self.function_list, self.quotas, system)
         self.job_runs = JobRuns(self.jobs, self.runs, self.state, settings, self.quotas, clock)
         self.observers: tuple[UpdateObserver, ...] = (

@@ -98,6 +98,33 @@ class FunctionBroken(FunctionNotReady):
     retry_after = None
 
 
+class Suspended(PlatformError):
+    """An operator has suspended the tenant, or paused the function."""
+
+    fault = Fault.SENDER
+    status = 403
+    error_type = "suspended"
+
+    def __init__(self, message: str, function: str = "") -> None:
+        """`function` is the full name of the function that was to run, if any."""
+        super().__init__(message)
+        self.function = function
+
+
+class TenantDeleted(Suspended):
+    """The tenant's ID is blocked until an operator creates it again."""
+
+    error_type = "tenant_deleted"
+
+
+class TenantConflict(PlatformError):
+    """A tenant cannot be changed or created again yet."""
+
+    fault = Fault.SENDER
+    status = 409
+    error_type = "conflict"
+
+
 class SourceDenied(PlatformError):
     """The platform may not read the location that the event names."""
 

@@ -98,6 +98,10 @@ ALERTS: Final = "alerts"
 """Key of the list of firing alerts, in the bucket of functions' stacks."""
 DELAYED_EVENTS: Final = "delayed-events/"
 """Prefix of the returned events that wait for their tenant's quota, in the bucket of functions' stacks."""
+TENANTS: Final = "tenants"
+"""Key of the records of tenants, in the bucket of functions' stacks."""
+OWN_SOURCES: Final = "third-party/"
+"""Prefix of the tenants' own code in the source bucket."""
 USAGE: Final = "usage/"
 """Prefix of the hourly usage of tenants, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"
@@ -281,14 +285,15 @@ def is_shared_secret(name: str) -> bool:
     return name.endswith(f"-{_SHARED_SECRET}")
 
 
+def job_prefix(third_party_id: str) -> str:
+    """Return the name prefix of a tenant's build Jobs. Other tenants' Jobs may have it too."""
+    return f"kaniko-build-{sanitize(third_party_id, _MAX_TENANT_PART_LENGTH)}"
+
+
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
     """Return the name of a build's Job, at most 63 characters. `build` makes it unique."""
-    tenant, parser = (
-        sanitize(third_party_id, _MAX_TENANT_PART_LENGTH),
-        sanitize(parser_id, _MAX_PARSER_PART_LENGTH),
-    )
     hashed = digest(third_party_id, parser_id, *build, digits=_JOB_HASH_DIGITS)
-    return f"kaniko-build-{tenant}-{parser}-{hashed}"
+    return f"{job_prefix(third_party_id)}-{sanitize(parser_id, _MAX_PARSER_PART_LENGTH)}-{hashed}"
 
 
 def image_repository(registry: str, repository: str) -> str:
@@ -365,7 +370,7 @@ def retained_build_key(key: str) -> str:
 
 def own_source_prefix(third_party_id: str, parser_id: str) -> str:
     """Return the folder of a tenant's own code in the source bucket."""
-    return f"third-party/{third_party_id}/parser/{parser_id}/"
+    return f"{OWN_SOURCES}{third_party_id}/parser/{parser_id}/"
 
 
 def is_own_source(key: str, third_party_id: str, parser_id: str, *, is_upload: bool) -> bool:

@@ -64,6 +64,13 @@ COMMANDS = {
     "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
     "token revoke": ("revoke a token and the tokens that it created", "token:revoke"),
     "tenants": ("list tenants with their usage and quotas", "tenants:list_tenants"),
+    "tenant": ("set the quotas of a tenant, and suspend or delete it", ""),
+    "tenant set": ("create a tenant or override its quotas", "tenant:set_tenant"),
+    "tenant suspend": ("stop all functions of a tenant and hold their events", "tenant:suspend"),
+    "tenant resume": ("resume a suspended tenant", "tenant:resume"),
+    "tenant delete": ("delete a tenant with all of its stages and data", "tenant:delete"),
+    "pause": ("stop a function and hold its events", "tenant:pause_function"),
+    "resume": ("resume a paused function", "tenant:resume_function"),
     "backlog": ("manage the events that wait for a function", ""),
     "backlog purge": ("delete the events that wait for a function", "backlog:purge"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
@@ -121,11 +128,23 @@ SECTIONS = {
     "Inspect and troubleshoot": ("runs", "build", "history", "diff", "why", "events", "console", "doctor"),
     "Send and recover events": ("send", "dlq", "backlog"),
     "Configure the CLI": ("context", "login", "completion"),
-    "Run and administer a platform": ("run", "demo", "env", "token", "tenants"),
+    "Run and administer a platform": ("run", "demo", "env", "token", "tenants", "tenant", "pause", "resume"),
 }
 """The top-level commands by task, in the order of `kn-lambda --help`."""
 
-_WITHOUT_STAGE = ("init", "token", "tenants", "stage", "context", "login", "completion", "run", "demo", "env")
+_WITHOUT_STAGE = (
+    "init",
+    "token",
+    "tenants",
+    "tenant",
+    "stage",
+    "context",
+    "login",
+    "completion",
+    "run",
+    "demo",
+    "env",
+)
 STAGE_COMMANDS = frozenset(name for name in COMMANDS if name.split()[0] not in _WITHOUT_STAGE) | {"env test"}
 """The commands that act on the stage that `--stage` selects."""
 

@@ -38,6 +38,7 @@ from service.endpoints.record_endpoint import RecordEndpoint
 from service.events.event_handler import CloudEventHandler
 from service.events.event_quota import EventQuota
 from service.events.rejected_events import RejectedEvents
+from service.events.suspended_events import SuspendedEvents
 from service.events.tenant_events import restrict_event
 from service.http.rate_limits import FairRate
 from service.http.request_body import MAX_IN_FLIGHT_BYTES, read_body
@@ -61,6 +62,7 @@ from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.routes import routing
 from service.routes.authorization import EventAuthenticator, RequestAuthenticator
+from service.routes.deleted_tenants import block_deleted_tenants
 from service.routes.temporary_only import protect_permanent_stages
 from service.servers.health import Health
 from service.servers.middleware import create_application
@@ -173,6 +175,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         lookups=automation.lookups,
         custom_events=automation.custom_events,
         invoker=automation.invoker,
+        suspended=SuspendedEvents(
+            deps.tenants, automation.held_events, automation.lookups, automation.readers
+        ),
     )
     publishing = PublishEndpoint(
         service, automation.lookups, automation.custom_events, deps.settings.namespace
@@ -205,7 +210,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             CONTROL_PLANE_ROUTES,
             endpoints,
             protect_permanent_stages(
-                RequestAuthenticator(tokens, read_rate, sessions, identities).admit, automation.stages
+                block_deleted_tenants(
+                    RequestAuthenticator(tokens, read_rate, sessions, identities).admit, deps.tenants
+                ),
+                automation.stages,
             ),
             ports,
             throttle,
@@ -283,6 +291,9 @@ def _create_user_endpoints(
         stages=automation.stages,
         clock=deps.clock,
     )
+    tenant_list = tenants.TenantList(
+        service, deps.settings, automation.tenant_usage, automation.stored_tokens
+    )
 
     def read_trace(run: Run) -> Trace:
         return find_trace(run, deps.function_list, deps.runs, deps.invocation_history)
@@ -310,9 +321,11 @@ def _create_user_endpoints(
         *releases.endpoints(automation.stages),
         *tenants.endpoints(
             service,
-            settings=deps.settings,
-            tenant_usage=automation.tenant_usage,
-            stored_tokens=automation.stored_tokens,
+            tenant_list=tenant_list,
+            manager=automation.tenants,
+            stage_manager=automation.stages,
+            tokens=tokens,
+            signatures=Signatures(service.settings.signatures, time.time),
             usage_reports=automation.usage_reports,
         ),
         *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
@@ -327,6 +340,7 @@ def _create_user_endpoints(
         **vars(service),
         run_api=run_api,
         plan_api=plan_api,
+        tenant_list=tenant_list,
         live_status=live_status,
         lookups=automation.lookups,
         code=automation.code,

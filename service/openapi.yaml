@@ -729,6 +729,51 @@ paths:
       security: [{token: []}]
       parameters:
       - {name: third_party_id, in: query, schema: *name}
+  /tenants/{tenant}:
+    parameters:
+    - {name: tenant, in: path, required: true, schema: *name}
+    put:
+      operationId: putTenant
+      summary: Create, suspend or resume a tenant, or set its quotas
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/TenantRecord'}}}}
+        '413': *bad_request
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              description: An omitted field stays unchanged.
+              additionalProperties: false
+              properties:
+                quotas: {$ref: '#/components/schemas/QuotaOverrides'}
+                suspended: {type: boolean}
+    delete:
+      operationId: deleteTenant
+      summary: Delete a tenant with all of its stages and data
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/TenantDeletion'}}}}
+        '202': {description: The deletion is running. A dry run shows its progress., content: {application/json: {schema: {$ref: '#/components/schemas/TenantDeletion'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
   /usage:
     get:
       operationId: getUsage
@@ -899,6 +944,38 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+    parameters: *function
+  /functions/{third_party_id}/{parser_id}/pause:
+    put:
+      operationId: pauseFunction
+      summary: Pause a function
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/TenantRecord'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+    delete:
+      operationId: resumeFunction
+      summary: Resume a paused function
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/TenantRecord'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
     parameters: *function
   /functions/{third_party_id}/{parser_id}/drift:
     post:
@@ -1741,6 +1818,7 @@ components:
           - {type: 'null'}
         outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
         application: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the application that declares the function.}
+        suspended: {type: boolean, description: Whether the function is paused or its tenant is suspended.}
         managed_by: {anyOf: [{type: string}, {type: 'null'}], description: 'The tool that declares the function, such as `pulumi`.'}
         events: {type: array, items: {$ref: '#/components/schemas/HandledEvent'}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
@@ -2663,6 +2741,31 @@ components:
       properties:
         count: {type: integer, minimum: 0}
         stages: {type: array, items: {$ref: '#/components/schemas/Stage'}}
+    TenantState: {type: string, enum: [active, suspended, deleting, deleted]}
+    QuotaOverrides:
+      type: object
+      description: All limits that override the stack key `tenantQuotas`, by their names there. null means no limit.
+      additionalProperties: {type: [integer, 'null'], minimum: 0, maximum: 1000000000}
+    TenantRecord:
+      type: object
+      required: [tenant, state, quota_overrides, paused_functions]
+      properties:
+        tenant: {type: string}
+        state: {$ref: '#/components/schemas/TenantState'}
+        quota_overrides: {$ref: '#/components/schemas/QuotaOverrides'}
+        paused_functions: {type: array, items: {type: string}}
+    TenantDeletion:
+      type: object
+      required: [tenant, state, functions, pending_approvals, remains]
+      properties:
+        tenant: {type: string}
+        state: {$ref: '#/components/schemas/TenantState'}
+        functions: {type: array, items: {type: string}, description: The functions that still exist.}
+        pending_approvals: {type: array, items: {type: string}, description: The IDs of the plans that the deletion waits for.}
+        remains:
+          type: array
+          description: What the deletion does not remove.
+          items: {type: object, required: [kind, message], properties: {kind: {type: string}, message: {type: string}}}
     Tenants:
       type: object
       required: [tenants, count]
@@ -2675,6 +2778,9 @@ components:
             required: [tenant, quotas]
             properties:
               tenant: {type: string}
+              state: {$ref: '#/components/schemas/TenantState'}
+              quota_overrides: {$ref: '#/components/schemas/QuotaOverrides'}
+              paused_functions: {type: array, items: {type: string}}
               quotas:
                 type: object
                 description: Each quota, by its name in the stack key `tenantQuotas`.

@@ -278,6 +278,14 @@ CONTROL_PLANE_ROUTES: Final = (
         "DELETE /tenants/{third_party_id}/secrets/{key}",
         scope=TenantScope.FILTERED,
     ),
+    *_routes(
+        OPERATE,
+        "PUT /tenants/{tenant}",
+        "PUT /functions/{third_party_id}/{parser_id}/pause",
+        "DELETE /functions/{third_party_id}/{parser_id}/pause",
+        scope=TenantScope.DENIED,
+    ),
+    *_routes(DEPLOY, "DELETE /tenants/{tenant}", scope=TenantScope.DENIED),
     *_routes(DEPLOY, "DELETE /stages/{third_party_id}", scope=TenantScope.FILTERED),
     *_routes(TOKENS, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
     # The console
@@ -305,6 +313,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /console/runs/{run_id}",
         "GET /console/runs/{run_id}/way",
         "GET /console/stages",
+        "GET /console/tenants",
         "GET /console/tenants/{third_party_id}/secrets",
         scope=TenantScope.FILTERED,
         in_browsers=True,

@@ -69,7 +69,14 @@ def log_query(namespace: str, pods: str, text: str = "") -> str:
 class Loki:
     """See StoredLogSource. Thread-safe."""
 
-    def __init__(self, settings: AutomationSettings, recorded: Callable[[FunctionId], FunctionState]) -> None:
+    def __init__(
+        self,
+        settings: AutomationSettings,
+        recorded: Callable[[FunctionId], FunctionState],
+        not_before: Callable[[FunctionId], float] = lambda function: 0,
+    ) -> None:
+        """Lines before the Unix time `not_before` belong to a former tenant with the same ID."""
+        self._not_before = not_before
         url = settings.functions.loki_uri
         self._get_state = recorded
         self._url = f"{url.rstrip('/')}/loki/api/v1/query_range"
@@ -81,7 +88,7 @@ class Loki:
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
         pods, now = pod_name_pattern(function, self._get_state), time.time_ns()
-        start = max(since + 1, now - MAX_LOOKBACK)
+        start = max(since + 1, self._find_earliest(function, now))
         if tail:
             yield from _visible_lines(self._fetch_page(pods, start, now, min(tail, PAGE_SIZE), "backward"))
             return
@@ -97,7 +104,12 @@ class Loki:
 
     def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
         """See StoredLogSource. Lines logged over a minute before a match are omitted."""
-        pods, since = pod_name_pattern(function, self._get_state), max(since, time.time_ns() - MAX_LOOKBACK)
+        pods, since = (
+            pod_name_pattern(function, self._get_state),
+            max(since, self._find_earliest(function, time.time_ns())),
+        )
+        if since > until:
+            return
         times = sorted(line.at for line in self._fetch_page(pods, since, until, PAGE_SIZE, "backward", text))
         spans = list[tuple[int, int]]()
         for at in times:
@@ -109,6 +121,9 @@ class Loki:
     def close(self) -> None:
         """Release connections."""
         self._pool.clear()
+
+    def _find_earliest(self, function: FunctionId, now: int) -> int:
+        return max(now - MAX_LOOKBACK, int(self._not_before(function) * 10**9))
 
     def _fetch_page(
         self, pods: str, start: int, end: int, limit: int, direction: str, text: str = ""

@@ -314,6 +314,7 @@ _DURABLE_PREFIXES: Final = (
     naming.SECRET_CHANGES,
     naming.SECRET_INDEX,
     naming.TEMPORARY_STAGES,
+    naming.TENANTS,
     naming.USAGE,
     naming.WRITE_MARKER,
 )

@@ -153,6 +153,7 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     exposure: ExposureJson | None
     deceivable: bool
     outdated_wrapper: bool
+    suspended: NotRequired[bool]
     managed_by: str | None
     application: str | None
     events: list[HandledEventJson]

@@ -47,7 +47,7 @@ class BuiltImages:
     def forget(self, third_party_id: str) -> None:
         """Stop offering a tenant's images for reuse. Raises DependencyUnavailable."""
         for key in list(self._objects.keys(f"{_IMAGES_FOLDER}/{third_party_id}/")):
-            self._objects.put(key, b"", "application/json")  # The role may not delete it. It expires.
+            self._objects.delete(key)
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""

@@ -47,13 +47,21 @@ class BuildQueueReader:
     """Reads the queue and caches it for CACHE_TTL. Thread-safe."""
 
     def __init__(
-        self, observer: BuildObserver, limits: BuildLimits, clock: Callable[[], datetime.datetime]
+        self,
+        observer: BuildObserver,
+        get_limits: Callable[[], BuildLimits],
+        clock: Callable[[], datetime.datetime],
     ) -> None:
-        self.limits = limits
+        self._get_limits = get_limits
         self._observer = observer
         self._clock = clock
         self._cached: QueueSnapshot | None = None
         self._released: dict[str, datetime.datetime] = {}
+
+    @property
+    def limits(self) -> BuildLimits:
+        """The current limits."""
+        return self._get_limits()
 
     def read_if_limited(self) -> BuildQueue | None:
         """Return the queue, or None if the environment has no limits. Raises DependencyUnavailable."""
@@ -74,6 +82,8 @@ class BuildQueueReader:
         since, the API server rejects the reservation.
         """
         cached, now = self._cached, self._clock()
+        if cached and third_party_id:  # Its quota may have changed.
+            cached = replace(cached, queue=replace(cached.queue, limits=self.limits))
         if cached and (
             now - cached.at < CACHE_TTL or (third_party_id and cached.queue.has_capacity(third_party_id))
         ):

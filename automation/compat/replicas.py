@@ -89,6 +89,11 @@ def require_fallback_name_support(cluster: ReplicaLister) -> None:
     _require([("a function whose default name is taken or reserved", _FALLBACK_NAMES)], cluster)
 
 
+def require_tenant_support(cluster: ReplicaLister) -> None:
+    """Raise ReplicaOutdated if a running replica would ignore the records of tenants."""
+    _require([("a change of a tenant", Feature(Version("0.4.0")))], cluster)
+
+
 def _require(features: Sequence[tuple[str, Feature]], cluster: ReplicaLister) -> None:
     replicas = cluster.list_replicas() if features else []
     for description, feature in features:

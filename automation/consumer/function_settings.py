@@ -14,8 +14,8 @@ MAX_AGE_SECONDS: Final = 15.0
 """Older settings are still used, while the current ones are read."""
 _UNKNOWN_MAX_AGE_SECONDS: Final = 1.0
 """Applies if the settings could not be read. The function may be deployed at any moment."""
-_MAX_STALE_SECONDS: Final = 60.0
-"""After this idle time, an event waits for the current settings."""
+_MAX_STALE_SECONDS: Final = 40.0
+"""After this idle time, an event waits for the current settings. A suspension applies within a minute."""
 _TIMEOUT_SECONDS: Final = 2.0
 _MAX_FUNCTIONS: Final = 50_000
 

@@ -39,6 +39,7 @@ from automation.invocations.responses import InvocationInterrupted, ResponseWith
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.ports import ObjectStore
+from automation.quotas.tenant_records import TenantRecords
 from automation.runs.record import (
     CANCELLED,
     FAILURE_RESPONSE,
@@ -81,7 +82,9 @@ class DurableFunctions:
         settings: AutomationSettings,
         journals: ObjectStore,
         system: System = REAL,
+        tenants: TenantRecords | None = None,
     ) -> None:
+        self._tenants = tenants
         self._system = system
         self._find_state = find_state
         self._find_by_name = find_by_name
@@ -94,7 +97,16 @@ class DurableFunctions:
         self.outcomes = dict.fromkeys(OUTCOMES, 0)
         """Number of runs that this process handled, by outcome."""
         self.journal = Journal(journals, system)
-        self.executions = Orchestrator(self.journal, self, system)
+        self.executions = Orchestrator(self.journal, self, system, self._is_paused)
+
+    def _is_paused(self, execution: Execution) -> bool:
+        return bool(self._tenants and self._tenants.is_suspended(FunctionId(*execution.origin["function"])))
+
+    def _find_runnable(self, function: FunctionId) -> FunctionState:
+        if self._tenants:
+            self._tenants.require_active(function.owner, function)
+        require_deployment(state := self._find_state(function))
+        return state
 
     def start_run(self, invocation: Invocation, state: FunctionState) -> Execution:
         """Start the run for an invocation, once per event."""
@@ -155,8 +167,7 @@ class DurableFunctions:
         name = run_id(function, event["source"], event["id"])
         copied = {key: previous.origin[key] for key in _COPIED_ON_RETRY}
         origin = {"name": name, "event": event, "invocation_id": event["id"], "by": by, "kept": reused_steps}
-        state = self._find_state(function)
-        require_deployment(state)
+        state = self._find_runnable(function)
         return self.executions.start(name, {**self._function_origin(state), **copied, **origin})
 
     def start(self, name: str, payload: str, run_name: str, sender: Sender, tenant: str = "") -> Execution:
@@ -164,8 +175,7 @@ class DurableFunctions:
         function = self._find_by_name(origins.strip_arn(name))
         if function is None or not function.matches(tenant):
             raise RequestRejected(f"Function not found: {name}", "ResourceNotFoundException", 404)
-        state = self._find_state(function)
-        require_deployment(state)
+        state = self._find_runnable(function)
         if _limits(state) is None:
             raise RequestRejected(f"{function} is not durable: add `durable: {{}}` to its spec")
         try:

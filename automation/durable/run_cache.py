@@ -69,6 +69,12 @@ class RunCache:
         with self._lock:
             self._runs.pop(run, None)
 
+    def remove_tenant(self, tenant: str) -> None:
+        """Remove the runs of a tenant and its stages from the cache."""
+        for run, cached in self._runs.copy().items():
+            if cached.execution.tenant == tenant:
+                self.remove(run)
+
     def load(self, run: str, *, fresh: bool = False) -> CachedRun:
         """Return a run, or raise RequestRejected. With `fresh`, also read a cached run's new entries."""
         cached = self._runs.get(run)

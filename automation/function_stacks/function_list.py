@@ -193,7 +193,7 @@ class FunctionList:
 
 
 def _outline(state: FunctionState, mark: str) -> Outline:
-    schedules = state.applied.configuration.schedules if state.applied else ()
+    schedules = state.applied.configuration.schedules if state.applied and not state.suspended else ()
     return Outline(
         function=state.function, mark=mark, schedules=tuple(replace(each, payload="") for each in schedules)
     )

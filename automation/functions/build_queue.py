@@ -142,6 +142,8 @@ class BuildQueue:
         for job in self.order:
             if not _is_below_limit(len(running), self.limits.running):
                 break
+            if job.function.owner in self.limits.suspended:
+                continue
             competing = _count_competing(running, job.function.third_party_id)
             has_place = _is_below_limit(competing, self.limits.running_of(job.function.owner))
             if job.name not in skipped and has_place and admit(job):

@@ -23,6 +23,7 @@ class Level(enum.StrEnum):
 class Reason(enum.StrEnum):
     """Kinds of conditions, in display order."""
 
+    SUSPENDED = "Suspended"
     REVISION_FAILED = "RevisionFailed"
     NODE_FAILED = "NodeFailed"
     """Also applies to an environment."""

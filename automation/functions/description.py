@@ -58,6 +58,7 @@ def describe(state: FunctionState) -> FunctionJson:
         "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
         "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
+        "suspended": state.suspended,
         "managed_by": state.managed_by or None,
         "application": state.application or None,
         "events": [_event(handled) for handled in reversed(state.handled)],

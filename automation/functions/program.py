@@ -313,6 +313,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         schedules=tuple(
             (schedule.name, schedule.cron, schedule.time_zone, schedule.payload)
             for schedule in configuration.schedules
+            if not state.suspended
         ),
         schedule_image=schedule_image(state, settings),
         schedule_seconds=tuple(
@@ -392,7 +393,9 @@ def history_settings_of(deployment: Deployment | None, settings: AutomationSetti
 
 
 def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
-    """Return the URL for a durable function's start events. Empty means the function itself."""
+    """Return the URL for a durable or suspended function's start events. Empty means the function itself."""
+    if settings.triggers and state.suspended:
+        return settings.start_events_url
     uses_control_plane = settings.triggers and settings.functions.durable_events == SERVICE
     return settings.start_events_url if uses_control_plane and state.is_durable else ""
 

@@ -13,7 +13,7 @@ def public_url(state: FunctionState, settings: AutomationSettings) -> str:
     Only the wrapper of a public revision protects the address. Each revision that may get traffic must
     therefore be public and be known to have a wrapper.
     """
-    if access.current_policy(state).public is None:
+    if state.suspended or access.current_policy(state).public is None:
         return ""
     routable = access.routable(state)
     if not routable or not all(

@@ -577,6 +577,8 @@ class FunctionState:
     """Number of a public deployment after which an update was interrupted, see `access.is_verified`."""
     restarted: int | None = None
     """Number of the latest deployment that needed new instances although nothing else changed."""
+    suspended: bool = False
+    """Whether the objects were applied without schedules, a public address and direct deliveries."""
     managed_by: str = ""
     """The tool that declares the function, according to the last deployment with code or an image."""
     application: str = ""

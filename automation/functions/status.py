@@ -524,6 +524,14 @@ def _loop_conditions(description: FunctionJson, observed: Observed) -> Iterator[
 
 def _decision_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
     rollout, pending_approval = description["rollout"], description["parked"]
+    if description.get("suspended"):
+        yield Condition(
+            reason=Reason.SUSPENDED,
+            level=Level.ASKS,
+            title="The function is paused, or its tenant is suspended",
+            note="Its events are held until an operator resumes it.",
+            remedies=(Remedy(label="View the tenant", command="tenants", page="tenants"),),
+        )
     if pending_approval:
         plan, by = pending_approval["plan_id"], pending_approval.get("parked_by")
         yield Condition(

@@ -27,6 +27,9 @@ class JobCluster(Protocol):
     def jobs(self) -> Sequence[Json]:
         """Return the Jobs of all runs whose result is not recorded."""
 
+    def list_all(self) -> Sequence[Json]:
+        """Return all Jobs that belong to a function, including finished ones."""
+
     def pod(self, job: str) -> Json | None:
         """Return the pod of a Job, or None if it has none."""
 

@@ -27,6 +27,7 @@ from automation.runs.store import RunStore
 from automation.settings import BuildLimits
 from components.manifests import job_run
 from components.manifests.function import NUMBER
+from components.settings.tenant_quotas import Quota
 from monitor.caller import MAX_BODY_BYTES
 
 Json = Mapping[str, Any]
@@ -76,8 +77,10 @@ class JobRunWatcher:
             if is_over(job, self._now()) and not should_stop():
                 with _isolated(job["metadata"]["name"]):
                     self._record_result(job)
-        queue = run_queue(jobs.values(), self._limits)
-        for queued in queue.admissible(admit=JobAdmission(self._quotas, queue).admit):
+        tenants = self._quotas.records
+        paused = {name for name, job in jobs.items() if tenants.is_suspended(FunctionId.from_labels(job))}
+        queue = run_queue(jobs.values(), tenants.override_limits(self._limits, Quota.JOBS))
+        for queued in queue.admissible(paused, admit=JobAdmission(self._quotas, queue).admit):
             if not should_stop():
                 with _isolated(queued.name):
                     self._start_job(jobs[queued.name])

@@ -24,6 +24,7 @@ from automation.errors import (
 from automation.events.model import EventMeta, Reply, ResponseEvent
 from automation.invocations import responses
 from automation.ports import ObjectStore
+from components import stages
 from kn_common.system import REAL, System
 
 FOLDER: Final = "runs/signed/"
@@ -109,6 +110,19 @@ class SignedInvocations:
             self._objects.put(key, outcome, "application/octet-stream")
         except PlatformError as error:
             _LOG.warning("failed to store the response of a signed invocation", exc_info=error)
+
+
+def find_keys(objects: ObjectStore, tenant: str) -> list[str]:
+    """Return the keys of a tenant's responses. It reads all replies. Raises DependencyUnavailable."""
+
+    def is_own(key: str) -> bool:
+        record = json.loads((objects.get(key) or b"{}").partition(b"\n")[0])
+        # The message of a reply with a response starts with the function's full name.
+        return "reply" in record and stages.includes(
+            tenant, _decode_reply(record, b"").message.partition("/")[0]
+        )
+
+    return list(filter(is_own, objects.keys(FOLDER)))
 
 
 def _is_final(reply: Reply) -> bool:

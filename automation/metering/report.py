@@ -36,12 +36,16 @@ class UsageReports:
         self._threads = BoundedExecutor(2, 16, "usage reports are being read", system)
 
     async def read(
-        self, scope: str, since: datetime.datetime | None, until: datetime.datetime | None
+        self,
+        scope: str,
+        since: datetime.datetime | None,
+        until: datetime.datetime | None,
+        not_before: float = 0,
     ) -> dict[str, Any]:
         """Return the usage in a scope as the API describes it. Raises PlatformError.
 
         Both times are rounded down to whole hours, so that consecutive periods never overlap. The default
-        period is the current month in UTC.
+        period is the current month in UTC. Hours that begin before the Unix time `not_before` are omitted.
         """
         now = self._clock().astimezone(datetime.UTC)
         start = start_of_hour((since or now.replace(day=1, hour=0)).timestamp())
@@ -50,7 +54,7 @@ class UsageReports:
             raise InvalidEvent("since: the time is not allowed; allowed: a time from 1970 until now")
         if (until and end <= start) or end - start > MAX_DAYS * 24 * HOUR:
             raise InvalidEvent(f"the period is not allowed; allowed: from one hour to {MAX_DAYS} days")
-        totals, gaps = await self._threads.run(lambda: self._sum(scope, start, end), requester())
+        totals, gaps = await self._threads.run(lambda: self._sum(scope, start, end, not_before), requester())
         missing = intervals.clip(intervals.merge(gaps), start, end if until else end - _DELAY_SECONDS)
         tenants = [stages.owner_of(scope)] if scope else sorted(totals)
         return {
@@ -68,13 +72,15 @@ class UsageReports:
         """Release threads."""
         self._threads.close()
 
-    def _sum(self, scope: str, start: int, end: float) -> tuple[Mapping[str, Counter[str]], list[Interval]]:
+    def _sum(
+        self, scope: str, start: int, end: float, not_before: float
+    ) -> tuple[Mapping[str, Counter[str]], list[Interval]]:
         """Return the totals by tenant, and the times for which data may be missing."""
         totals, gaps = defaultdict[str, Counter[str]](Counter), list[Interval]()
         # A replica that was killed just after the start of the period last wrote in the hour before.
         for hour, record in self._read_records(range(start - HOUR, start_of_hour(end - 1) + 1, HOUR)):
             gaps += record.find_gaps()
-            for name, tenant_id, amount in _list_amounts(record) if hour >= start else ():
+            for name, tenant_id, amount in _list_amounts(record) if hour >= max(start, not_before) else ():
                 if stages.includes(scope, tenant_id):
                     totals[stages.owner_of(tenant_id)].update({name: amount})
         return totals, gaps

@@ -20,9 +20,10 @@ from automation.functions import quota_usage
 from automation.quotas.rejections import quota_exceeded
 from automation.quotas.reservations import Amounts, Reservations
 from automation.quotas.stage_expiries import Expiries
+from automation.quotas.tenant_records import TenantRecords
 from automation.settings import AutomationSettings
 from components import stages
-from components.settings.tenant_quotas import Quota
+from components.settings.tenant_quotas import KEY, Quota
 from kn_common.system import System
 
 ReadUsage = Callable[[], Mapping[FunctionId, Amounts]]
@@ -46,12 +47,14 @@ class TenantQuotas:
     def __init__(
         self,
         settings: AutomationSettings,
+        records: TenantRecords,
         reservations: Reservations,
         expiries: Expiries,
         functions: FunctionList,
         system: System,
     ) -> None:
         self._settings = settings
+        self.records = records
         self._reservations = reservations
         self._expiries = expiries
         self._functions = functions
@@ -60,8 +63,17 @@ class TenantQuotas:
         """Number of rejected requests since this process started."""
 
     def limit(self, tenant: str, quota: Quota) -> int | None:
-        """Return a tenant's limit, or None if it has none."""
-        return self._settings.quota_of(tenant, quota)
+        """Return a tenant's limit, or None if it has none. Its record overrides the stack."""
+        return self.records.get(tenant).quotas.get(quota, self._settings.quota_of(tenant, quota))
+
+    def find_origin(self, tenant: str, quota: Quota) -> str:
+        """Return how an operator raises a limit, as the end of a sentence."""
+        if quota in self.records.get(tenant).quotas:
+            return f"with `kn-lambda tenant set {tenant} --quota {quota}=LIMIT`"
+        has_own_key = quota is Quota.PUBLIC_INSTANCES and quota not in self._settings.tenants.quotas_of(
+            tenant
+        )
+        return f"in the stack key {'functionPublicInstances' if has_own_key else KEY}"
 
     def limits(self, tenant: str, quotas: Iterable[str]) -> dict[Quota, int]:
         """Return a tenant's limits for those of the quotas that have one."""
@@ -137,7 +149,8 @@ class TenantQuotas:
         self._require(tenant, quota, requested, Counter({"": others}))
 
     def require_job(self, function: FunctionId, amounts: Amounts) -> None:
-        """Raise QuotaExceeded if a Job would not fit even after the tenant's other Jobs have ended."""
+        """Raise Suspended, or QuotaExceeded if a Job would not fit even after the others have ended."""
+        self.records.require_active(function.owner, function)
         job = FunctionId(function.third_party_id, "_job")
         with self.reserve(job, {}, amounts, lambda: self.read_functions(function.owner), dry_run=True):
             pass
@@ -152,8 +165,9 @@ class TenantQuotas:
         limit = self.limit(tenant, quota)
         if limit is not None and requested + others_by_stage.total() > limit:
             self.count_rejection(quota)
-            is_in_table = quota in self._settings.tenants.quotas_of(tenant)
-            raise quota_exceeded(tenant_id, quota, limit, requested, others_by_stage, is_in_table=is_in_table)
+            raise quota_exceeded(
+                tenant_id, quota, limit, requested, others_by_stage, self.find_origin(tenant, quota)
+            )
 
     def _find_ignored_stages(self, function: FunctionId, in_use: Set[str], quotas: list[Quota]) -> Set[str]:
         """Return the tenant IDs whose usage a change need not fit next to: previews, unless it is in one."""

@@ -6,7 +6,6 @@ from typing import Final
 
 from automation.errors import QuotaExceeded
 from components import stages
-from components.settings import tenant_quotas
 from components.settings.tenant_quotas import Quota
 
 _INSTANCE_QUOTAS: Final = (Quota.INSTANCES, Quota.PUBLIC_INSTANCES)
@@ -28,11 +27,11 @@ _MAX_LISTED_STAGES: Final = 12
 
 
 def quota_exceeded(
-    tenant_id: str, quota: Quota, limit: int, requested: int, others: Counter[str], *, is_in_table: bool
+    tenant_id: str, quota: Quota, limit: int, requested: int, others: Counter[str], origin: str
 ) -> QuotaExceeded:
     """Return the error for a request. `others` is the other usage by stage, where production is empty.
 
-    `is_in_table` means that `tenantQuotas` sets the limit.
+    `origin` says where the limit is set.
     """
     tenant, stage = stages.split_tenant(tenant_id)
     usage = f"it already has {others.total()}"
@@ -40,10 +39,9 @@ def quota_exceeded(
         usage = f"this function requests {requested} and the others use {others.total()}"
     elif quota in _SIZE_QUOTAS:
         usage = f"this request needs {requested} and the rest uses {others.total()}"
-    key = "functionPublicInstances" if quota is Quota.PUBLIC_INSTANCES and not is_in_table else None
     remedies = (
         *_list_remedies(stage, quota, limit, requested, others),
-        f"ask the operator to raise it in the stack key {key or tenant_quotas.KEY}",
+        f"ask the operator to raise it {origin}",
     )
     summary = f"quota exceeded: the {quota} quota of tenant {tenant} is {limit}; {usage}"
     advice = ", or ".join(remedies)

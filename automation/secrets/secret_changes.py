@@ -187,5 +187,11 @@ class SecretChangeStore:
             yield OpenChange(FunctionId(tenant, name), at, change_id)
 
 
+def find_keys(objects: ObjectStore, tenant: str) -> list[str]:
+    """Return the keys of a tenant's records. It reads those of all tenants. Raises DependencyUnavailable."""
+    changes = ((key, _load(objects.get(key))) for key in objects.keys(_RECORDS))
+    return [key for key, change in changes if change and change.owner.matches(tenant)]
+
+
 def _load(body: bytes | None) -> SecretChange | None:
     return None if body is None else serialization.decode(SecretChange, body)

@@ -22,6 +22,8 @@ class Stage:
     """The functions that are not deleted, with the time of their last change."""
     deleted: list[FunctionId] = field(default_factory=list)
     """The functions that were deleted within the last day. They may still have Secrets."""
+    pending_deletions: dict[FunctionId, str] = field(default_factory=dict)
+    """The IDs of the plans that wait for approval to delete a function."""
     has_secrets: bool = False
     expires_at: datetime.datetime | None = None
     """None if the stage is not temporary."""
@@ -62,6 +64,8 @@ def read_stages(
             stage.deleted.append(function)
         else:
             stage.functions[function] = entry["desired_at"] or ""
+            if (plan := entry["parked"]) and plan["type"].endswith("service.delete"):
+                stage.pending_deletions[function] = plan["plan_id"]
     for function in list_indexed(objects, scope):
         found[function.third_party_id].has_secrets = True
     # Expiries are read last. A deployment sets the expiry first, so a listed function is never newer.

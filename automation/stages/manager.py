@@ -6,8 +6,10 @@ progress nor a rollback can turn it into a permanent stage. Admission rejects su
 """
 
 import asyncio
+import base64
 import contextlib
 import datetime
+import json
 import logging
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
@@ -23,12 +25,13 @@ from automation.events.model import EventMeta, FunctionId, Reply, Sender, Servic
 from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import DEFAULT_LIMIT, read_states
 from automation.functions import releases
-from automation.functions.approval_policy import with_expiry
+from automation.functions.approval_policy import PENDING_APPROVAL, with_expiry
 from automation.invocations import delayed_events
+from automation.outbox import cloudevents
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.quotas.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
-from components import naming
+from components import naming, stages
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval between checks for expired stages."""
@@ -66,7 +69,7 @@ class StageManager:
 
     async def list_stages(self, scope: str) -> dict[str, Stage]:
         """Return the stages in a scope, by tenant ID."""
-        found, now = await self._read_stages(scope), self._deps.clock()
+        found, now = await self.read_stages(scope), self._deps.clock()
         return {tenant_id: stage for tenant_id, stage in found.items() if stage.exists(now)}
 
     async def list_releases(self, tenant_id: str) -> list[ReleaseJson]:
@@ -94,6 +97,49 @@ class StageManager:
         await self._threads.run(expire_now, requester(tenant_id))
         return await self._clear(tenant_id, await self._read_stage(tenant_id), sender, "was deleted")
 
+    async def read_stages(self, scope: str) -> dict[str, Stage]:
+        """Like `list_stages`, with the stages that were deleted within the last day."""
+        read = partial(read_stages, scope, self._deps.function_list, self._deps.objects, self._expiries)
+        return await self._threads.run(read, requester(scope))
+
+    async def delete_functions(
+        self, stage: Stage, sender: Sender | None, reason: str, request_id: str
+    ) -> dict[FunctionId, Reply]:
+        """Request the deletion of each of a stage's functions, unless it is pending approval."""
+        slots, replies = asyncio.Semaphore(_PARALLEL_DELETIONS), dict[FunctionId, Reply]()
+        skips_gates = stage.expires_at is not None
+
+        async def delete(function: FunctionId) -> None:
+            # Replicas that delete the same function derive the same ID, so only the first event counts.
+            event_id = f"delete-stage-{request_id}{naming.digest(str(function), stage.functions[function])}"
+            meta = EventMeta(
+                id=event_id,
+                source=_SOURCE,
+                type=f"{TYPE_PREFIX}command.service.delete",
+                correlation_id=event_id,
+                sender=sender,
+            )
+            event = ServiceDelete(meta=meta, function=function, reason=reason, skips_gates=skips_gates)
+            async with slots:
+                plan_id = None if skips_gates else stage.pending_deletions.get(function)
+                if not plan_id:
+                    replies[function] = reply = await self._handle(event)
+                    plan_id = str(reply.fields["plan_id"]) if reply.status == PENDING_APPROVAL else None
+                if plan_id:
+                    await self._threads.run(
+                        partial(self._store_event, plan_id, event), requester(function.owner)
+                    )
+
+        for result in await asyncio.gather(*map(delete, stage.functions), return_exceptions=True):
+            if result is not None:
+                raise result
+        return replies
+
+    async def delete_secrets(self, tenant_id: str, stage: Stage) -> None:
+        """Delete the Secrets and the certificates of a stage whose functions are deleted."""
+        await self._delete_secrets(tenant_id, stage.deleted)
+        await self._delete_certificates(stage)
+
     async def delete_expired(self, should_stop: ShouldStop) -> int:
         """Delete the content of expired stages. Return the number of stages that had any."""
         expiries, now = await self._threads.run(self._expiries.read_all, requester()), self._deps.clock()
@@ -116,6 +162,19 @@ class StageManager:
     def close(self) -> None:
         """Release threads."""
         self._threads.close()
+
+    def _store_event(self, plan_id: str, event: ServiceDelete) -> None:
+        """Store a pending deletion as the event endpoint would, because an approval resends it."""
+        if not self._deps.plans.read_event(plan_id):
+            attributes = {"id": event.meta.id, "source": _SOURCE, "type": event.meta.type}
+            message = cloudevents.structured(
+                {**attributes, "subject": str(event.function), "data": {"reason": event.reason}}
+            )
+            stored = {
+                "headers": {"content-type": message.content_type},
+                "body": base64.b64encode(message.body).decode(),
+            }
+            self._deps.plans.store_event(plan_id, json.dumps(stored).encode())
 
     async def _delete_expired(self, tenant_id: str, expiry: Expiry, now: datetime.datetime) -> bool:
         stage = await self._read_stage(tenant_id)
@@ -160,32 +219,8 @@ class StageManager:
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:
         """Delete a stage's functions. If none remains, delete its Secrets and a preview's leftovers."""
-        slots = asyncio.Semaphore(_PARALLEL_DELETIONS)
-
-        async def delete(function: FunctionId, changed_at: str) -> None:
-            # Replicas that delete the same function derive the same ID, so only the first event counts.
-            identity = str(self._deps.system.uuid()) if sender else naming.digest(str(function), changed_at)
-            event_id = f"delete-stage-{identity}"
-            meta = EventMeta(
-                id=event_id,
-                source=_SOURCE,
-                type=f"{TYPE_PREFIX}command.service.delete",
-                correlation_id=event_id,
-                sender=sender,
-            )
-            event = ServiceDelete(
-                meta=meta,
-                function=function,
-                reason=f"stage {function.stage} {why}",
-                skips_gates=stage.expires_at is not None,
-            )
-            async with slots:
-                await self._handle(event)
-
-        deletions = (delete(*entry) for entry in stage.functions.items())
-        for result in await asyncio.gather(*deletions, return_exceptions=True):
-            if result is not None:
-                raise result
+        request_id = self._deps.system.uuid().hex if sender else ""
+        await self.delete_functions(stage, sender, f"stage {stages.stage_of(tenant_id)} {why}", request_id)
         remaining = list((await self._read_stage(tenant_id)).functions)
         if not remaining:
             await self._delete_secrets(tenant_id, [*stage.functions, *stage.deleted])
@@ -195,11 +230,7 @@ class StageManager:
         return remaining
 
     async def _read_stage(self, tenant_id: str) -> Stage:
-        return (await self._read_stages(tenant_id)).get(tenant_id, Stage())
-
-    async def _read_stages(self, scope: str) -> dict[str, Stage]:
-        read = partial(read_stages, scope, self._deps.function_list, self._deps.objects, self._expiries)
-        return await self._threads.run(read, requester(scope))
+        return (await self.read_stages(tenant_id)).get(tenant_id, Stage())
 
 
 def _next_cleanup_after(expiry: Expiry, now: datetime.datetime) -> datetime.datetime:

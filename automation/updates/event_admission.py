@@ -4,7 +4,7 @@ As in Kubernetes, admission follows authentication, authorization and rate limit
 the sender. It has three steps, because each check runs as soon as the data that it needs is available:
 
 1. `check_spec` needs only the settings, so an invalid event never takes a place in a queue.
-2. `admit_to_stage` runs when it is the event's turn, and reads the expiry of the function's stage.
+2. `admit_to_stage` runs when it is the event's turn, and checks the function's tenant and stage.
 3. `check_with_state` runs once the function's state is read, which shows whether the event is a duplicate.
 
 Quotas and approval gates judge the state that would result from an event, so `event_processor` applies them.
@@ -34,6 +34,7 @@ from automation.events.model import (
     FunctionDeploy,
     FunctionEvent,
     FunctionRollback,
+    ServiceDelete,
 )
 from automation.functions import admission, releases, replay_tests, revisions, texts, upgrades
 from automation.functions.state import Deployment, FunctionState
@@ -56,6 +57,10 @@ def admit_to_stage(event: FunctionEvent, deps: Dependencies) -> Iterator[tuple[F
 
     The event's time to live applies unless the block rejects the event. Raises PlatformError.
     """
+    if isinstance(event, BuildRequest | FunctionRollback):
+        deps.tenants.require_active(event.function.owner)
+    elif not isinstance(event, ServiceDelete):
+        deps.tenants.require_existing(event.function.owner)
     if event.meta.sender and event.meta.sender.temporary_only:
         _check_limited_token(event, deps)
     notes = admission.list_notes(event, deps.settings) if isinstance(event, FunctionDeploy) else []

@@ -648,6 +648,9 @@ def _replaces_instances(command: ApplyStack, change: _Change, deps: Dependencies
 def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> None:
     """Update the function's stack to the next state, and notify the observers."""
     # Plans and lifecycle events are derived before this, so they describe only what was requested.
+    if not command.records:
+        suspended = change.state.deployment is not None and deps.tenants.is_suspended(change.state.function)
+        change = replace(change, state=replace(change.state, suspended=suspended))
     replaces_instances = not command.records and _replaces_instances(command, change, deps)
     if replaces_instances:
         replaced = rollouts.replace_instances(change.state, change.now, deps.settings.rollout)

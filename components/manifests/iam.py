@@ -11,6 +11,7 @@ from typing import Final
 
 from components.manifests.aws_regions import Cloud
 from components.manifests.metadata import Manifest
+from components.naming import OWN_SOURCES
 
 AUDIENCE: Final = "sts.amazonaws.com"
 """Audience of the tokens that EKS mounts into pods."""
@@ -26,9 +27,6 @@ CONTEXT_KEYS: Final = "build-context/*"
 
 RECORD_KEYS: Final = ("builds/*", "runs/*", "logs/*")
 """Keys of builds, failed invocations and function logs in the context bucket. Builds cannot read them."""
-
-OWN_IMAGE_KEYS: Final = "builds/own-images/*"
-"""Keys of the images that the image cleanup tracks. The control plane deletes no other records."""
 
 PROVENANCE_KEYS: Final = "provenance/*"
 """Keys of provenance records in the context bucket."""
@@ -112,15 +110,15 @@ def service_policy(places: Places) -> Manifest:
     cloud, statements = places.cloud, list[Manifest]()
     if buckets := places.buckets:
         source, context, state = map(cloud.bucket_arn, (buckets.source, buckets.context, buckets.state))
-        write = ["s3:GetObject", "s3:PutObject"]
+        write = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
         statements += [
             _allow("ListBuckets", ["s3:ListBucket"], [source, context, state]),
             _allow("ReadSource", ["s3:GetObject"], [f"{source}/*"]),
-            _allow("KeepContexts", [*write, "s3:DeleteObject"], [f"{context}/{CONTEXT_KEYS}"]),
+            _allow("KeepContexts", write, [f"{context}/{CONTEXT_KEYS}"]),
             _allow("KeepBuilds", write, [f"{context}/{keys}" for keys in RECORD_KEYS]),
-            _allow("ForgetImages", ["s3:DeleteObject"], [f"{context}/{OWN_IMAGE_KEYS}"]),
+            _allow("DeleteTenantCode", ["s3:DeleteObject"], [f"{source}/{OWN_SOURCES}*"]),
             _allow("KeepProvenance", write, [f"{context}/{PROVENANCE_KEYS}"]),
-            _allow("KeepStates", [*write, "s3:DeleteObject"], [f"{state}/*"]),
+            _allow("KeepStates", write, [f"{state}/*"]),
             _allow("KnowVersions", ["s3:GetBucketVersioning"], [state]),
             *_allow_key_via(cloud.host("s3"), "UseKey", ["kms:Decrypt", "kms:GenerateDataKey"], buckets),
         ]

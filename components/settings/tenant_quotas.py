@@ -48,7 +48,7 @@ Limits = Mapping[Quota, int | None]
 @functools.lru_cache(maxsize=8)
 def parse(text: str) -> Mapping[str, Limits]:
     """Return the entries by tenant. Raises ValueError."""
-    return parse_table(text, _parse_entry, _EXAMPLE)
+    return parse_table(text, parse_limits, _EXAMPLE)
 
 
 def resolve(text: str, tenant: str) -> Limits:
@@ -57,7 +57,8 @@ def resolve(text: str, tenant: str) -> Limits:
     return {**table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
 
 
-def _parse_entry(entry: Mapping[str, Any]) -> Limits:
+def parse_limits(entry: Any) -> Limits:
+    """Return the limits of one tenant. Raises ValueError."""
     limits = {Quota(name): limit for name, limit in check_fields(entry, list(Quota)).items()}
     for quota, limit in limits.items():
         minimum = 1 if quota in _THROTTLING else 0

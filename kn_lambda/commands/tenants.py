@@ -9,7 +9,7 @@ from typing import Any, Final
 from kn_lambda.api.connection import connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
-from kn_lambda.terminal.output import Output, table
+from kn_lambda.terminal.output import Output, summarize_names, table
 
 _COLUMNS: Final = {
     "functions": "FUNCTIONS",
@@ -43,11 +43,15 @@ def list_tenants(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         tenants = service.get("/tenants", third_party_id=args.listed_tenant)["tenants"]
     rows = [
-        (tenant["tenant"], *(_format_usage(tenant["quotas"].get(name)) for name in _COLUMNS))
+        (
+            tenant["tenant"],
+            *(_format_usage(tenant["quotas"].get(name)) for name in _COLUMNS),
+            _format_state(tenant),
+        )
         for tenant in tenants
     ]
     names = [tenant["tenant"] for tenant in tenants]
-    output.result(tenants, table(("TENANT", *_COLUMNS.values()), rows), names)
+    output.result(tenants, table(("TENANT", *_COLUMNS.values(), "STATE"), rows), names)
     if not tenants:
         output.info("no tenants found; a tenant is listed once it has a function, a secret or a token")
 
@@ -88,6 +92,11 @@ def _parse_time(text: str) -> str:
         f"invalid time {text!r}: use a value such as 30d, 2026-11-01 or 2026-11-01T00:00+01:00",
         Exit.USAGE_ERROR,
     )
+
+
+def _format_state(tenant: Mapping[str, Any]) -> str:
+    paused = tenant.get("paused_functions")
+    return str(tenant.get("state", "active")) + (f" (paused: {summarize_names(paused)})" if paused else "")
 
 
 def _format_usage(usage: Mapping[str, Any] | None) -> str:

@@ -97,6 +97,8 @@ _OPTIONAL_LETTER = _positional(
 )
 _CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
+_TENANT_ID = _positional("tenant_id", "the tenant", "TENANT")
+_CHECK_ONLY = _dry_run("check the change without applying it")
 _DLQ_DRY_RUN = _dry_run("list the selected dead letters without changing anything")
 _CONFIG_DRY_RUN = _dry_run("show what would change without writing the configuration file")
 _RUN_ID = "the run ID, or a unique prefix of it"
@@ -541,6 +543,22 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
         _flag("--until", "end the period of --since before this date or time (default: now)", "TIME"),
     ),
+    "tenant set": (
+        _TENANT_ID,
+        _flag(
+            "--quota",
+            "override a quota with a number or `unlimited`, or restore its `default`; can be repeated",
+            "NAME=LIMIT",
+            default=[],
+            action="append",
+        ),
+        _CHECK_ONLY,
+    ),
+    "tenant suspend": (_TENANT_ID, _CHECK_ONLY),
+    "tenant resume": (_TENANT_ID, _CHECK_ONLY),
+    "tenant delete": (_TENANT_ID, _dry_run("show what would be deleted and what would remain"), _YES),
+    "pause": (_positional("name", f"the function, {_NAME_FORMAT}"), _CHECK_ONLY),
+    "resume": (_positional("name", f"the function, {_NAME_FORMAT}"), _CHECK_ONLY),
     "token ls": (_flag("--tenant", "list only the tokens of this tenant", "TENANT", dest="token_tenant"),),
     "token revoke": (
         _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),

@@ -73,6 +73,10 @@ class Signatures:
         # Messages are deduplicated by ID, so one tenant's IDs must not collide with another's.
         return SignedMessage(f"{tenant}/{fields[ID]}" if tenant else fields[ID], tenant)
 
+    def list_tenants(self) -> list[str]:
+        """Return the tenant of each key. Raises DependencyUnavailable."""
+        return [tenant for _, tenant in self._load_keys(self._keys)] if self._keys else []
+
     def _check_timestamp(self, timestamp: str) -> str:
         """Return the timestamp if it is within the tolerance. Raises InvalidSignature."""
         seconds = int(timestamp) if timestamp.isascii() and timestamp.isdigit() and len(timestamp) < 16 else 0

@@ -28,6 +28,7 @@ from service.console_pages import (
     secrets,
     sign_in,
     stage_list,
+    tenants,
     trace,
     user_token,
     web_request,
@@ -46,7 +47,7 @@ def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endp
     """Return the console's endpoints. Errors are rendered as pages."""
     modules = (
         *(change, code, dead_letters, events, function, function_list, function_settings),
-        *(plans, platform, runs, secrets, stage_list, trace, user_token, web_request),
+        *(plans, platform, runs, secrets, stage_list, tenants, trace, user_token, web_request),
     )
     pending_plans = SharedQuery(partial(_list_pending_plans, console))
     all_endpoints = [

@@ -34,6 +34,7 @@ from service.http.responses import HTMLResponse
 from service.rest.functions import Describe
 from service.rest.plans import PlanDependencies
 from service.rest.runs import RunDependencies
+from service.rest.tenants import TenantList
 from service.rest.traces import FindTrace
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
@@ -115,6 +116,7 @@ class Console(ServiceDependencies):
 
     run_api: RunDependencies
     plan_api: PlanDependencies
+    tenant_list: TenantList
     live_status: LiveStatus
     lookups: FunctionLookups
     code: CodeArchive

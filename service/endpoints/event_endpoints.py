@@ -19,7 +19,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import act_as, requester
-from automation.errors import InvalidEvent, PlatformError
+from automation.errors import InvalidEvent, PlatformError, Suspended
 from automation.events.field_readers import header_text
 from automation.events.function_ids import tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
@@ -40,6 +40,7 @@ from components.manifests.function import start_source
 from service.dependencies import ServiceDependencies
 from service.events.rejected_events import RejectedEvents, is_from_broker
 from service.events.sent_events import OBSERVED_TYPES, read_type
+from service.events.suspended_events import SuspendedEvents
 from service.http import strict_json
 from service.http.client_address import client_address
 from service.http.cloudevents import STRUCTURED_HEADERS
@@ -110,6 +111,7 @@ class EventEndpoints:
         lookups: FunctionLookups,
         custom_events: CustomEventRouter,
         invoker: Invoker,
+        suspended: SuspendedEvents,
     ) -> None:
         self._service = service
         self._authenticator = authenticator
@@ -117,6 +119,7 @@ class EventEndpoints:
         self._lookups = lookups
         self._custom_events = custom_events
         self._invoker = invoker
+        self._suspended = suspended
         self._withheld: set[tuple[str, str]] = set()
         """The sources and types of withheld events that have already been logged."""
 
@@ -143,9 +146,12 @@ class EventEndpoints:
             is_from_broker(request) and not request.state.context.message_id
         )
         async with self._rejected.dead_letter_on_error(request, body):
-            response = await self._service.cloud_events.handle(
-                request.headers.items(), body, request.state.context
-            )
+            try:
+                response = await self._service.cloud_events.handle(
+                    request.headers.items(), body, request.state.context
+                )
+            except Suspended as error:
+                return await self._suspended.accept(request, body, error)
         return Response(
             response.body,
             response.status,
@@ -189,7 +195,7 @@ class EventEndpoints:
         custom_events, context = self._custom_events, request.state.context
         body, message = await self._read_message(request)
         attributes = message.attributes
-        if not custom_events.may_have_subscribers(
+        if self._suspended.is_discarded(attributes) or not custom_events.may_have_subscribers(
             attributes["type"], holds_events=HOLDS_EVENTS in attributes
         ):
             request.scope["minor"] = True
@@ -217,7 +223,7 @@ class EventEndpoints:
 
     async def _describe_delivery(self, request: Request) -> Response:
         """Return a function's delivery settings to the consumer."""
-        return JSONResponse(await self._lookups.delivery_settings(function_from_path(request)))
+        return JSONResponse(await self._suspended.delivery_settings(function_from_path(request)))
 
     async def _receive_start_event(self, request: Request) -> Response:
         """Return 202 once a durable run has started for an event that names its function."""
@@ -230,7 +236,10 @@ class EventEndpoints:
             )
             invocation = await large_payloads.run(len(body), to_invocation, message, meta)
             context.log.update(starts=str(invocation.function))
-            await self._invoker.start_durable_run(invocation)
+            try:
+                await self._invoker.start_durable_run(invocation)
+            except Suspended as error:
+                return await self._suspended.accept(request, body, error)
         return Response(status_code=202)
 
     async def _read_message(self, request: Request) -> tuple[bytes, HttpEvent]:

@@ -14,7 +14,6 @@ from typing import Final
 
 from automation.quotas.enforcement import TenantQuotas
 from components import stages
-from components.settings import tenant_quotas
 from components.settings.tenant_quotas import Quota
 from service.http.rate_limits import TENANT, Bucket, Rate, RateLimited, touch
 
@@ -25,12 +24,11 @@ WINDOW_SECONDS: Final = 10
 class EventQuotaExceeded(RateLimited):
     """A tenant sends more events than its quota allows. None of the request's events was accepted."""
 
-    def __init__(self, tenant: str, rate: Rate, wait_seconds: float) -> None:
+    def __init__(self, tenant: str, rate: Rate, wait_seconds: float, origin: str) -> None:
         super().__init__(TENANT, rate, wait_seconds, tenant)
         self.message = (
             f"quota exceeded: the {Quota.EVENTS_PER_SECOND} quota of tenant {tenant} is {rate.burst}; retry "
-            f"in {max(wait_seconds, 0.1):.1f} s, or ask the operator to raise it in the stack key "
-            f"{tenant_quotas.KEY}"
+            f"in {max(wait_seconds, 0.1):.1f} s, or ask the operator to raise it {origin}"
         )
         self.args = (self.message,)
 
@@ -89,7 +87,9 @@ class EventQuota:
             allowance, rate = account.commands if is_command else account.events, Rate(limit, limit)
             if wait := allowance.take(rate, now, count, is_production=not stage):
                 self._quotas().count_rejection(Quota.EVENTS_PER_SECOND)
-                raise EventQuotaExceeded(tenant, rate, wait)
+                raise EventQuotaExceeded(
+                    tenant, rate, wait, self._quotas().find_origin(tenant, Quota.EVENTS_PER_SECOND)
+                )
         if int(now) not in account.counts:
             account.counts = {**_recent(account.counts, now), int(now): 0}
         account.counts[int(now)] += count

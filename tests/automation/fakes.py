@@ -146,6 +146,9 @@ class JobCluster(Fake):
     def jobs(self):
         return [job for job in self.all.values() if "settled" not in job]
 
+    def list_all(self):
+        return list(self.all.values())
+
     def pod(self, job):
         return self.pods.get(job)
 

@@ -62,6 +62,7 @@ COMMANDS = """
     tenants --since 1d
     stage delete pr-1 --yes
     delete app --yes
+    tenant delete acme --yes
 """
 
 
@@ -220,7 +221,7 @@ def test_role_allows_the_registry_requests_of_a_build(evaluator, registry, tmp_p
 FORBIDDEN = {
     "service": {
         ("s3:PutObject", f"{S3}{SOURCE}/global/parser/p/parser.py"),
-        ("s3:DeleteObject", f"{S3}{CONTEXT}/provenance/image"),
+        ("s3:DeleteObject", f"{S3}{SOURCE}/global/parser/app"),
         ("ecr:BatchGetImage", f"{REPOSITORY}acme/shop"),
         ("ecr:BatchDeleteImage", REPOSITORY + FUNCTIONS),
     },

@@ -74,6 +74,7 @@ def page_paths(world):
         "plans": "/console/plans",
         "plan": f"/console/plans/{world.plan_id}",
         "failures": "/console/dead-letters",
+        "tenants": "/console/tenants",
         "platform": "/console/platform",
         "events": "/console/events",
         "event": "/console/events?type=io.knative.lambda.command.function.deploy&subject=acme/hello",

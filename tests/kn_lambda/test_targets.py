@@ -74,6 +74,8 @@ CHANGES = {
     "send": "order.paid {}",
     "stage delete": "qa",
     "backlog purge": "hello",
+    "pause": "hello",
+    "resume": "hello",
     "upgrade": "hello --rebuild",
 }
 WITHOUT_TARGET = ("init", "context", "login", "token", "env restore")

@@ -120,21 +120,21 @@ def triggers(folder, request):
         (declared,) = list_objects(TRIGGERS.replace("triggers", "brokers"))
         broker.deliver(declared["spec"]["delivery"], str(sink.client.base_url))
         broker.subscribe(rejected_events_trigger("b", "n"), str(sink.client.base_url))
-        subscribed = set()
+        subscribed = {}
 
         def reconcile():
             urls = {each["metadata"]["name"]: each["status"].get("url") for each in list_objects(SERVICES)}
             current = {each["metadata"]["name"]: each for each in list_objects(TRIGGERS)}
-            for name in subscribed - current.keys():
+            for name in subscribed.keys() - current.keys():
                 broker.unsubscribe(name)
-            for name in current.keys() - subscribed:
+            for name in (name for name in current if current[name]["spec"] != subscribed.get(name)):
                 subscriber = current[name]["spec"]["subscriber"]
                 url = subscriber.get("uri") or urls[subscriber["ref"]["name"]]
                 broker.subscribe(
                     current[name], url, proxy="" if "uri" in subscriber else session.addresses.gateway
                 )
             subscribed.clear()
-            subscribed.update(current)
+            subscribed.update({name: trigger["spec"] for name, trigger in current.items()})
 
         reconcile()
         yield Platform(api, broker.url, lambda: list_dead_letters(sink)["letters"], reconcile)

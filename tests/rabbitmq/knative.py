@@ -71,6 +71,9 @@ class Broker:
             "HTTP_PROXY": proxy,
         }
         overrides = _variables(trigger["spec"]["delivery"]) if "delivery" in trigger["spec"] else {}
+        if previous := self._processes.get(name):  # The Trigger has changed, and keeps its queue.
+            previous.kill()
+            previous.wait()
         self._run("dispatcher", name, **{**self._delivery, **reader, **overrides})
 
     def unsubscribe(self, name: str) -> None:

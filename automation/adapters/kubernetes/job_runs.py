@@ -41,6 +41,9 @@ class KubernetesJobRuns(NamespaceClient):
         jobs = self._list(self._jobs, labels, limit=PAGE_SIZE)
         return [job for job in jobs if job_run.REQUESTED_AT in (job["metadata"].get("annotations") or {})]
 
+    def list_all(self) -> Sequence[Json]:
+        return self._list(self._jobs, HAS_FUNCTION_LABELS)
+
     def pod(self, job: str) -> Json | None:
         return next(iter(self._list_job_pods(job)), None)
 

@@ -13,6 +13,7 @@ from automation.invocations import job_results, job_runs
 from automation.invocations.job_results import JobRunWatcher
 from automation.invocations.job_runs import JobRuns
 from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.tenant_records import TenantRecords
 from automation.runs.record import run_id
 from automation.runs.store import Query, RunStore
 from components.manifests import job_run
@@ -29,7 +30,9 @@ from tests.automation.tables import cases, expect_error
 RUN = run_id(factories.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
 PERMANENT_FAILURE = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
-NO_QUOTAS = TenantQuotas(settings(), Mock(), Mock(), Mock(), REAL)
+NO_QUOTAS = TenantQuotas(
+    settings(), TenantRecords(MemoryObjects(), Mock(), REAL), Mock(), Mock(), Mock(), REAL
+)
 UNAVAILABLE = DependencyUnavailable("it does not answer")
 
 

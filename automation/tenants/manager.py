@@ -1,0 +1,132 @@
+"""Records what operators request for a tenant. The periodic tasks of this package carry it out."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from automation.compat import replicas
+from automation.concurrency.threads import BoundedExecutor
+from automation.dependencies import Dependencies
+from automation.errors import TenantConflict
+from automation.events.model import FunctionId, Sender
+from automation.invocations.invoker import require_known
+from automation.outbox.audit_log import AuditEntry, AuditLog
+from automation.quotas.tenant_records import State, TenantRecord
+from automation.tenants import deletion, suspension
+from automation.tenants.held_events import HeldEvents
+from components.settings.tenant_quotas import Limits
+
+
+@dataclass(frozen=True, kw_only=True)
+class TenantManager:
+    """Call its coroutines from one event loop. They raise PlatformError."""
+
+    deps: Dependencies
+    held_events: HeldEvents
+    audit_log: AuditLog
+    threads: BoundedExecutor
+    start_task: Callable[[str], None]
+
+    async def read(self, tenant: str) -> TenantRecord:
+        """Return a tenant's current record, which another replica may just have changed."""
+        await self.threads.call(self.deps.tenants.reload)
+        return self.deps.tenants.get(tenant)
+
+    async def put(
+        self,
+        tenant: str,
+        sender: Sender,
+        *,
+        quotas: Limits | None,
+        suspended: bool | None,
+        grants: Sequence[str],
+        dry_run: bool,
+    ) -> TenantRecord:
+        """Change the given fields, or create a deleted tenant again. `grants` are stack keys that name it."""
+
+        def change(record: TenantRecord) -> TenantRecord:
+            if record.is_being_deleted or (record.is_gone and grants):
+                return record
+            if record.is_gone:
+                record = TenantRecord(recreated_at=self._now())
+            state = record.state if suspended is None else State.SUSPENDED if suspended else State.ACTIVE
+            if state != record.state:
+                record = replace(record, state=state, changed_at=self._now())
+            return record if quotas is None else replace(record, quotas=quotas)
+
+        details = {
+            name: value for name, value in (("quotas", quotas), ("suspended", suspended)) if value is not None
+        }
+        entry = AuditEntry(
+            action="tenant.update", resource_name=tenant, tenant=tenant, user=sender.name, details=details
+        )
+        async with self.audit_log.record(entry, dry_run=dry_run):
+            record = await self._update(tenant, change, dry_run=dry_run)
+            if record.is_being_deleted:
+                raise TenantConflict(f"tenant {tenant} is being deleted; retry when its state is `deleted`")
+            if record.is_gone:
+                raise TenantConflict(
+                    f"the stack still grants access to the deleted tenant {tenant}; remove it from "
+                    f"{', '.join(grants)} and update the environment, or choose another ID"
+                )
+        return record
+
+    async def set_paused(
+        self, function: FunctionId, sender: Sender, *, paused: bool, dry_run: bool
+    ) -> TenantRecord:
+        """Pause or resume one function."""
+        if str(function) not in (await self.read(function.owner)).paused:
+            require_known(await self.threads.call(self.deps.state, function))
+        action = "function.pause" if paused else "function.resume"
+        entry = AuditEntry(
+            action=action, resource_name=str(function), tenant=function.third_party_id, user=sender.name
+        )
+        async with self.audit_log.record(entry, dry_run=dry_run):
+            return await self._set_paused(function, paused=paused, dry_run=dry_run)
+
+    async def forget(self, function: FunctionId) -> None:
+        """Keep the pause and the held events of a deleted function from its successor."""
+        record = self.deps.tenants.get(function.owner)
+        is_kept = record.state in (State.ACTIVE, State.SUSPENDED)
+        if is_kept and (record.suspends(function) or record.changed_at):
+            await self.threads.call(self.held_events.discard, function)
+            await self._set_paused(function, paused=False)
+
+    async def delete(self, tenant: str, sender: Sender) -> TenantRecord:
+        """Start a tenant's deletion, unless it has been started."""
+        identity = self.deps.system.uuid().hex
+
+        def change(record: TenantRecord) -> TenantRecord:
+            if record.is_being_deleted or record.is_gone:
+                return record
+            by = (sender.name, *sender.also)
+            return replace(
+                record, state=State.DELETING, changed_at=self._now(), deletion=identity, deleted_by=by
+            )
+
+        if change(record := await self.read(tenant)) == record:
+            return record
+        entry = AuditEntry(action="tenant.delete", resource_name=tenant, tenant=tenant, user=sender.name)
+        async with self.audit_log.record(entry):
+            record = await self._update(tenant, change)
+        self.start_task(deletion.TASK)
+        return record
+
+    async def _set_paused(self, function: FunctionId, *, paused: bool, dry_run: bool = False) -> TenantRecord:
+        def change(record: TenantRecord) -> TenantRecord:
+            names = {*record.paused, str(function)} if paused else {*record.paused} - {str(function)}
+            return replace(record, paused=sorted(names), changed_at=self._now())
+
+        return await self._update(function.owner, change, dry_run=dry_run)
+
+    async def _update(
+        self, tenant: str, change: Callable[[TenantRecord], TenantRecord], *, dry_run: bool = False
+    ) -> TenantRecord:
+        await self.threads.call(replicas.require_tenant_support, self.deps.services)
+        if dry_run:
+            return change(await self.read(tenant))
+        record = await self.threads.call(self.deps.tenants.update, tenant, change)
+        self.start_task(suspension.TASK)
+        return record
+
+    def _now(self) -> float:
+        return self.deps.clock().timestamp()

@@ -1,0 +1,95 @@
+"""Makes functions follow their tenant's record after it was suspended or resumed.
+
+The control plane refuses work by the record alone. Triggers, schedules and public addresses bypass it, so
+each function also needs an update of its stack, which reads the record. Its revision stays the same.
+"""
+
+import contextlib
+import datetime
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+from automation.background.renewals import ApplyObservation
+from automation.dependencies import Dependencies
+from automation.errors import BacklogFull
+from automation.events.model import FunctionId
+from automation.functions.conditions import Reason
+from automation.functions.inputs import Reconcile
+from automation.periodic.periodic_tasks import Isolated, ShouldStop, map_in_context
+from automation.periodic.task_leases import TaskLease
+from automation.quotas.tenant_records import MAX_AGE_SECONDS, TenantRecord
+from automation.tenants.held_events import HeldEvents
+
+TASK: Final = "suspensions"
+CHECK_SECONDS: Final = 3.0
+SETTLING_SECONDS: Final = 2 * MAX_AGE_SECONDS
+"""How long other replicas and the consumer may still act on the previous record."""
+_BUSY_SECONDS: Final = 0.1
+_LEASE_TIME: Final = datetime.timedelta(seconds=20)
+_THREADS: Final = 8
+
+
+class Suspensions:
+    """The periodic task. It makes no request unless a record has changed."""
+
+    def __init__(
+        self, deps: Dependencies, held: HeldEvents, apply: ApplyObservation, wake_run: Callable[[str], None]
+    ) -> None:
+        self._deps = deps
+        self._held = held
+        self._apply = apply
+        self._wake_run = wake_run
+        self._lease = TaskLease(deps.task_cursor(TASK), deps.clock, _LEASE_TIME, deps.system)
+        self._released_count = 0
+
+    def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
+        """Return the number of events that were released. Raises DependencyUnavailable."""
+        self._released_count = 0
+        for tenant, record in self._deps.tenants.cached.items():
+            if record.changed_at and not record.is_gone:
+                if should_stop() or not self._lease.try_acquire():
+                    break
+                with Isolated("failed to suspend or resume a tenant", kl_third_party=tenant):
+                    self._reconcile(tenant, record)
+        return self._released_count
+
+    def next_interval(self) -> float | None:
+        """Return a shorter interval while events are being released."""
+        return _BUSY_SECONDS if self._released_count else None
+
+    def _reconcile(self, tenant: str, record: TenantRecord) -> None:
+        deps, started_at = self._deps, self._deps.clock().timestamp()
+        applied = {
+            FunctionId.from_json(entry): any(
+                each["reason"] == Reason.SUSPENDED for each in entry["status"]["conditions"]
+            )
+            for entry in deps.function_list.summaries(tenant)
+            if entry["revision"]
+        }
+        outdated = [function for function in applied if applied[function] != record.suspends(function)]
+        with deps.system.executor(_THREADS, TASK) as pool:
+            map_in_context(pool, self._update, outdated)
+        resumed = [
+            function for function in self._held.list_functions(tenant) if not record.suspends(function)
+        ]
+        for function in (function for function in resumed if function not in outdated):
+            with (
+                Isolated("failed to release held events", kl_function=str(function)),
+                contextlib.suppress(BacklogFull),
+            ):
+                if (state := deps.state(function)).is_gone:
+                    self._held.discard(function)
+                elif state.deployment:
+                    self._released_count += self._held.release(state.function)
+        if not (outdated or resumed) and started_at > record.changed_at + SETTLING_SECONDS:
+            deps.tenants.update(
+                tenant, lambda current: replace(current, changed_at=0) if current == record else current
+            )
+
+    def _update(self, function: FunctionId) -> None:
+        with Isolated("failed to suspend or resume a function", kl_function=str(function)):
+            self._apply(function, Reconcile(), "")
+            if not self._deps.tenants.is_suspended(function):
+                for open_run in self._deps.open_runs.list_for(function):
+                    self._wake_run(open_run.run)
