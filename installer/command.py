@@ -148,8 +148,9 @@ class _Installation:
         }
         if keys and config.pop(_AWAITS_PROMETHEUS, None):
             config |= {_PREFIX + key: value for key, value in keys.items()}
-            session.file.save()
-            self._console.echo(f"Connected the cluster's Prometheus in {session.file.path}:")
+            if not self._args.preview_only:
+                session.file.save()
+            self._console.echo(f"These keys in {session.file.path} connect the cluster's Prometheus:")
             self._console.echo("\n".join(f"  {key}: {value}" for key, value in keys.items()))
         elif keys:
             flags = " ".join(f"--config {key}={value}" for key, value in keys.items())

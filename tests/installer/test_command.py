@@ -4,11 +4,13 @@ import contextlib
 import json
 import os
 import socket
+from unittest.mock import Mock
 
 import pytest
 import yaml
 
 from components.settings.installation import ENV_UP
+from engine.cli.exit_codes import CliError
 from engine.cli.main import main as run_engine
 from installer import bundle, command
 from kn_lambda.scaffolding.environment_project import write_project
@@ -168,29 +170,31 @@ SELECTORS = {
 
 
 @pytest.fixture
-def preview(home, monkeypatch):
+def run_up(home, monkeypatch):
     """Run the command on a cluster with a Prometheus for each spec, and return the resulting keys."""
 
-    def preview(specs, *flags):
+    def run_up(specs, *flags):
         found = [make_object("metrics/main") | {"spec": spec} for spec in specs]
         live = cluster(("monitoring.coreos.com/v1", "Prometheus"), prometheuss=found)
         monkeypatch.setattr(command, "connect_cluster", lambda stack: contextlib.nullcontext(live))
-        monkeypatch.setattr(command, "update_stack", lambda *_: 0)
-        assert command.main(["--kube-context=test", "--preview-only", *flags]) == 0
+        monkeypatch.setattr(command, "update_stack", Mock(side_effect=CliError("no update")))
+        command.main(["--kube-context=test", *flags])
+        command.update_stack.assert_called_once()
         config = yaml.safe_load((home / "platform/stacks/Pulumi.dev.yaml").read_text())["config"]
         keys = ("observabilityEnabled", "observabilityLabels", "functionPrometheusUri")
         return [config.get(f"knative-lambda:{key}") for key in keys]
 
-    return preview
+    return run_up
 
 
-def test_prometheus_is_connected_once_it_would_scrape_the_environment(preview):
-    assert preview([]) == ["false", None, None]
-    assert preview([SELECTORS | {"podMonitorNamespaceSelector": None}]) == ["false", None, None]
-    assert preview([SELECTORS]) == ["true", "release=main", "http://prometheus-operated.metrics.svc:9090"]
+def test_prometheus_is_connected_once_it_would_scrape_the_environment(run_up):
+    assert run_up([]) == ["false", None, None]
+    assert run_up([SELECTORS | {"podMonitorNamespaceSelector": None}]) == ["false", None, None]
+    assert run_up([SELECTORS], "--preview-only") == ["false", None, None]
+    assert run_up([SELECTORS]) == ["true", "release=main", "http://prometheus-operated.metrics.svc:9090"]
 
 
-def test_prometheus_is_only_suggested_if_monitoring_is_turned_off(preview, capsys):
-    assert preview([SELECTORS], "--config=observabilityEnabled=false") == ["false", None, None]
+def test_prometheus_is_only_suggested_if_monitoring_is_turned_off(run_up, capsys):
+    assert run_up([SELECTORS], "--config=observabilityEnabled=false") == ["false", None, None]
     flags = "".join(capsys.readouterr()).partition("To connect it, add ")[2].splitlines()[0].split()
-    assert preview([SELECTORS], *flags)[:2] == ["true", "release=main"]
+    assert run_up([SELECTORS], *flags)[:2] == ["true", "release=main"]
