@@ -108,7 +108,9 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         _failure_conditions(description, observed),
         _decision_conditions(description, observed),
         _replay_test_conditions(description),
-        schedule_conditions(function_name(description), observed.missed_schedules),
+        schedule_conditions(
+            function_name(description), {} if description.get("suspended") else observed.missed_schedules
+        ),
         dead_letter_conditions(function_name(description), observed.dead_letters),
         _risk_conditions(description),
         _progress_conditions(description),
@@ -366,6 +368,8 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
     yield from _failed_invocation_conditions(description, observed)
     yield from _loop_conditions(description, observed)
     for run, step in [each for each in observed.asking if texts.is_blocked(each[1])][:1]:
+        if description.get("suspended"):
+            break
         yield Condition(
             reason=Reason.RUN_BLOCKED,
             title="A durable run cannot continue",

@@ -78,7 +78,7 @@ CHANGES = {
     "resume": "hello",
     "upgrade": "hello --rebuild",
 }
-WITHOUT_TARGET = ("init", "context", "login", "token", "env restore")
+WITHOUT_TARGET = ("init", "context", "login", "token", "tenant ", "env restore")
 """They change local files or the whole environment, or their result names the scope."""
 
 

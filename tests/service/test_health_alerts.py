@@ -99,6 +99,15 @@ async def test_failure_that_a_retry_fixes_is_not_reported(owner):
     assert await owner.settle() == []
 
 
+async def test_outage_of_a_busy_function_is_resolved_by_its_replays(owner):
+    for number in range(40):
+        owner.record(str(number), code="TRANSIENT_ERROR", more=100)
+    assert await owner.wait(minutes=10) == ["tp1/p1 is failing"]
+    for number in range(40):
+        owner.record(str(number), SUCCEEDED)
+    assert await owner.settle() == ["tp1/p1 is no longer failing"]
+
+
 async def test_replica_that_outlasts_its_lease_sends_no_second_event(owner):
     def stall():
         owner.world.clock.forward(minutes=2)

@@ -65,6 +65,9 @@ REQUIRED_PERMISSIONS = {
     """,
     "operate": """
         DELETE /functions/{third_party_id}/{parser_id}/backlog
+        PUT /functions/{third_party_id}/{parser_id}/pause
+        DELETE /functions/{third_party_id}/{parser_id}/pause
+        PUT /tenants/{tenant}
         POST /functions/{third_party_id}/{parser_id}/drift
         POST /functions/{third_party_id}/{parser_id}/restore
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/check
@@ -99,6 +102,7 @@ REQUIRED_PERMISSIONS = {
         PUT /tenants/{third_party_id}/secrets/{key}
         DELETE /tenants/{third_party_id}/secrets/{key}
         DELETE /stages/{third_party_id}
+        DELETE /tenants/{tenant}
         GET /tokens
         POST /tokens
         DELETE /tokens/{token_id}
@@ -160,6 +164,7 @@ REJECTED_CALLERS = (
 )
 PATH_PARAMETERS = {
     "queue": "lambda-acme-hello",
+    "tenant": "other",
     "third_party_id": "acme",
     "parser_id": "hello",
     "revision": "1",

@@ -201,12 +201,15 @@ async def test_pause_holds_events_and_resuming_restores_the_objects(world):
             kind: json.dumps(manifest.get("spec")) for (kind, _), manifest in world.cluster.objects.items()
         }
 
-    await world.create("acme/app", http={"public": True}, schedules=[{"name": "daily", "schedule": "@daily"}])
+    spec = {"http": {"public": True}, "schedules": [{"name": "daily", "schedule": "@daily"}]}
+    await world.create("acme/app", **spec)
     before = read_specs()
     await world.api.put("/functions/acme/app/pause")
     await world.settle()
 
     paused = read_specs()
+    assert (await world.request_deployment("acme/app", **spec)).is_success
+    assert (read_specs(), world.recorded.deployment.number) == (paused, 1)
     assert before.keys() - paused.keys() == {"PingSource", "DomainMapping"}
     assert (paused["Service"], "/start-events" in paused["Trigger"]) == (before["Service"], True)
     assert "acme/app is paused" in error_text(await world.invoke("acme/app"), 403)
@@ -354,8 +357,9 @@ async def test_deletion_survives_a_kill_after_each_deleted_object(world):
 @cases(("approve", "deleted"), ("reject", "suspended"), ("", "suspended"))
 async def test_approval_gates_apply_to_a_deletion(decision, state, make):
     world = make(Platform, gates=GATES)
-    await world.create("acme/app")
+    await world.create("acme/app", schedules=[{"name": "daily", "schedule": "@daily"}])
     await world.api.delete("/tenants/acme")
+    await world.automation.tenant_deletions.run_once()  # It may run before the suspension.
     assert await world.settle() == "deleting"
     await world.deliver("held")
     (plan,) = (await world.api.delete("/tenants/acme")).json()["pending_approvals"]

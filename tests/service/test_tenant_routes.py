@@ -92,7 +92,7 @@ async def request_route(app, policy, headers, ids):
     base_url = f"{'https' if port is Port.HTTPS else 'http'}://service:{port:d}"
     path = re.sub(
         "{(.+?)}",
-        lambda parameter: (SCHEMA | {"queue": "lambda-shop-hello"} | ids)[parameter[1]],
+        lambda parameter: (SCHEMA | {"queue": "lambda-shop-hello", "tenant": "shop"} | ids)[parameter[1]],
         policy.path,
     )
     options = {
