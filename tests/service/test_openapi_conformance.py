@@ -104,7 +104,7 @@ def document_with_known_ids(session):
     known = {"build_id": [FAILED, DONE], "third_party_id": ["tp1"], "parser_id": ["p1"]}
     known |= {"revision": [1], "sha256": ["0" * 64], "plan_id": [PLAN], "letter": ["x"]}
     known |= {"run_id": ["0" * 16, session.run_id], "event_type": [START], "version": ["v1.0"]}
-    known |= {"key": ["API_KEY"], "token_id": ["0" * 12]}
+    known |= {"key": ["API_KEY"], "token_id": ["0" * 12], "tenant": ["other"]}
     for path in document["paths"].values():
         for parameter in path.get("parameters", ()):
             values = {"enum": known[parameter["name"]]}
