@@ -422,6 +422,7 @@ def _entry(execution: Execution, kind: str, at: float) -> Entry:
         at=datetime.datetime.fromtimestamp(at, datetime.UTC),
         revision=execution.revisions[-1],
         correlation_id=origin["correlation_id"],
+        trace_id=origin["traceparent"][3:35],
         by=origin["by"],
         is_durable=True,
     )
