@@ -7,7 +7,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from components.settings.tenant_quotas import Quota
-from kn_lambda.api.client import Service, build_path, connect_service, function_path
+from kn_lambda.api.client import Service
+from kn_lambda.api.connection import connect_service
+from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.output import Output, summarize_names
