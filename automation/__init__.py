@@ -4,10 +4,11 @@
   `functions` decides, `plans` applies the approval gates, and `function_stacks` applies the objects.
   `specs` reads function.yaml, and `spec_resolution` completes a deployment that only names what it needs.
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
-- Running it: `invocations`, `durable`, `consumer` and `dead_letters`.
+- Running it: `invocations`, `jobs`, `durable`, `consumer` and `dead_letters`.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
 - The JSON that the control plane, the console and the CLI share: `api_types`.
-- Tenants: `tenants`, `stages`, `secrets`, `quotas`, `metering` and `concurrency`.
+- Tenants: `tenants`, `stages`, `secrets`, `secret_rotation`, `quotas`, `metering` and `concurrency`.
+  `policies` applies their rules to a change.
 - Maintenance: `background`, `retention` and `periodic`. Earlier releases: `compat`.
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the

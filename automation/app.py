@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, cast
 
-from automation import spec_resolution
+from automation import secret_rotation, spec_resolution
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.api_types.functions import FunctionJson
 from automation.background.drift_checker import DriftChecker
@@ -71,12 +71,15 @@ from automation.metering.report import UsageReports
 from automation.outbox import audit_log, cloudevents
 from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, PeriodicTasks
 from automation.periodic.task_leases import TaskLease
+from automation.policies import event_admission
+from automation.policies.update_policies import select_collaborators
 from automation.provenance.store import ProvenanceQueries
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
 from automation.runs.receiver import RecordReceiver
 from automation.runs.stopped_loops import StoppedLoops
 from automation.runs.store import Runs
+from automation.secret_rotation import SecretRotation
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.manager import StageManager
@@ -88,9 +91,8 @@ from automation.tenants import deletion
 from automation.tenants.held_events import HeldEvents
 from automation.tenants.manager import TenantManager
 from automation.tenants.suspension import Suspensions
-from automation.updates import event_admission, event_processor, secret_rotation
+from automation.updates import event_processor
 from automation.updates.event_queues import EventQueues
-from automation.updates.secret_rotation import SecretRotation
 from components.settings.tenant_quotas import Quota
 from monitor.events import Message
 
@@ -120,7 +122,8 @@ class Automation:
         start_task = self.periodic_tasks.start_and_trigger
         self.readers = close_last(BoundedExecutor(system=system))
         """Threads for the blocking calls of requests, unless a component has its own."""
-        self.lookups = close_last(FunctionLookups(settings, deps.names, deps.pod_logs, self.readers, system))
+        identity = close_last(deps.pod_identity(deps.pod_logs.pods, system))
+        self.lookups = FunctionLookups(settings, deps.names, identity, self.readers)
         self._readiness = close_last(
             ReadinessChecks({"storage": deps.store.check, "state": deps.stacks.check}, system)
         )
@@ -184,7 +187,7 @@ class Automation:
             dropped=DroppedRecords(deps.objects, deps.runs.budget),
             get_state=deps.state,
             list_pods=deps.pod_logs.pods,
-            is_local=settings.environment == "local",
+            identity=identity,
             now=clock,
             system=system,
         )
@@ -394,7 +397,7 @@ class Automation:
                 event_admission.admit_to_stage(event, self.deps) as (admitted, notes),
                 self.backlogs.purge_deleted(admitted),
             ):
-                reply = event_processor.process_event(admitted, superseded, self.deps)
+                reply = event_processor.process_event(admitted, superseded, select_collaborators(self.deps))
         finally:
             self._invocation_states.invalidate(event.function)
         if chain:
@@ -406,7 +409,9 @@ class Automation:
     def process_observation(self, function: FunctionId, observation: Observation, version: str = "") -> bool:
         """Apply an observation. See `event_processor.process_observation`."""
         try:
-            return event_processor.process_observation(function, observation, self.deps, version)
+            return event_processor.process_observation(
+                function, observation, select_collaborators(self.deps), version
+            )
         finally:
             self._invocation_states.invalidate(function)
 

@@ -34,6 +34,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
+from automation import secret_rotation
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
@@ -44,6 +45,7 @@ from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.network_policy_check import POLICIES, POLICY_SECONDS, NetworkPolicyCheck
 from automation.background.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.background.renewals import RENEWAL_SECONDS, ApplyObservation
+from automation.background.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.background.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.background.task_failures import SHARE_SECONDS
 from automation.background.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, TopologyRetries
@@ -60,12 +62,12 @@ from automation.events.outbox_events import Kind
 from automation.functions.inputs import ImageScanned, ReplayTestEnded
 from automation.invocations import delayed_events
 from automation.invocations.custom_events import MAX_CONCURRENT_DELIVERIES
-from automation.invocations.job_results import RUN_SECONDS, JobRunWatcher
 from automation.invocations.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
 from automation.invocations.local_statistics import InvocationCounter
 from automation.invocations.process_exits import PROCESS_EXIT_POLL_SECONDS
 from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
+from automation.jobs.job_results import RUN_SECONDS, JobRunWatcher
 from automation.metering.records import HOUR, STORE_SECONDS
 from automation.outbox import audit_log
 from automation.outbox.sinks import GuardedSink
@@ -78,15 +80,14 @@ from automation.quotas import tenant_records
 from automation.retention import expiry
 from automation.retention.holds import HoldFinder
 from automation.retention.volume import Eviction, StorageVolume
-from automation.rollouts.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs import failure_recorder
+from automation.runs.pods import PodIdentity
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.status import health_alerts, schedules
 from automation.tenants import deletion, suspension
-from automation.updates import secret_rotation
 from components import naming
 from components.delivery_modes import AMQP
 from components.manifests import registry_garbage, storage_volume
@@ -103,12 +104,14 @@ POLLED_PREFIXES: Final = (
 """What periodic tasks list to find their work."""
 
 
-def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automation:
+def create(
+    settings: AutomationSettings, tracer: Tracer = NULL_TRACER, pod_identity: type[PodIdentity] = PodIdentity
+) -> Automation:
     """Return the automation for these settings, with its periodic tasks.
 
     Raises ValueError for an unknown engine.
     """
-    return assemble(connect(settings, tracer))
+    return assemble(connect(settings, tracer, pod_identity))
 
 
 def assemble(deps: Dependencies) -> Automation:
@@ -119,7 +122,9 @@ def assemble(deps: Dependencies) -> Automation:
     return automation
 
 
-def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Dependencies:
+def connect(
+    settings: AutomationSettings, tracer: Tracer = NULL_TRACER, pod_identity: type[PodIdentity] = PodIdentity
+) -> Dependencies:
     """Return the clients of the external systems in the settings."""
     # Imported here, because the adapters load boto3, which is slow.
     from automation.adapters import ecr, engine_factory
@@ -168,6 +173,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         build_logs=resources.add(KubernetesBuildLogs(settings)),
         services=resources.add(services),
         pod_logs=pods,
+        pod_identity=pod_identity,
         pod_lifetimes=pods.lifetimes,
         jobs=resources.add(KubernetesJobRuns(settings)),
         task_cursor=lambda task: resources.add(KubernetesTaskCursor(settings, task)),

@@ -1,7 +1,7 @@
 """The dependencies of the automation: a client for each external system, and the stores built on them.
 
 A process has one `Dependencies`, which `assembly` creates. Only the modules that coordinate many stores, such
-as `app` and `event_processor`, use it. Other modules and all endpoints take what they need as arguments.
+as `app` and `policies`, use it. Other modules and all endpoints take what they need as arguments.
 """
 
 import datetime
@@ -30,10 +30,10 @@ from automation.invocations.custom_events import DeadLetterSink
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.invoker import FunctionClient
 from automation.invocations.job_queue import JobCluster
-from automation.invocations.job_runs import JobRuns
 from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
 from automation.invocations.subscription_watcher import SubscriptionSource
+from automation.jobs.job_runs import JobRuns
 from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import BucketLogStore, CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
@@ -66,6 +66,7 @@ from automation.rollouts.public_addresses import AddressReader, PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
+from automation.runs.pods import PodIdentity
 from automation.runs.record import ROOTS
 from automation.runs.store import RunStore
 from automation.secrets.function_secrets import SecretStorage
@@ -146,6 +147,8 @@ class Dependencies:
     workloads: Workloads | None = None
     pod_lifetimes: Callable[[], PodLifetimes] | None = None
     """Starts the pod watch and returns what it has seen. None means that usage is not metered."""
+    pod_identity: type[PodIdentity] = PodIdentity
+    """Only the local platform replaces this check."""
     system: System = REAL
     """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""

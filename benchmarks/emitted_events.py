@@ -19,6 +19,7 @@ import aiohttp
 
 from benchmarks.main import TENANT, Bench
 from benchmarks.measure import Measured, options, publish
+from benchmarks.other_release import use_control_plane
 from benchmarks.releases import export_release
 from components.settings.release_defaults import CURRENT_DEFAULTS
 from local import stack_configuration
@@ -52,11 +53,8 @@ async def start_platform(root: Path, folder: Path) -> AsyncIterator[Bench]:
             f"spec: {{{spec}scaling: {{minReplicas: 1, maxReplicas: 1}}}}"
         )
     stack = {"defaults": CURRENT_DEFAULTS, "tenantQuotas": '{"*": {"eventsPerSecond": 10000}}'}
-    # Without PYTHONSAFEPATH, Python would import the release in the working directory.
-    variables = {"PYTHONPATH": str(root), "PYTHONSAFEPATH": "1"}
-    session = Session(
-        folder / "data", CACHE, service_environment=variables, configuration=stack_configuration.load(stack)
-    )
+    session = Session(folder / "data", CACHE, configuration=stack_configuration.load(stack))
+    use_control_plane(session, root)
     try:
         addresses = await session.start()
         flags = ("--quiet", "--server", addresses.service, "--tenant", TENANT)

@@ -63,6 +63,8 @@ class Session:
     ports: Ports = field(default_factory=Ports)
     service_environment: Mapping[str, str] = field(default_factory=dict)
     """Additional environment variables of the control plane."""
+    service_module: str = field(default="local.control_plane", kw_only=True)
+    """The program of the control plane. Benchmarks replace it."""
     platform_arguments: tuple[str, ...] = ()
     dead_letter_api: bool = False
     """Whether the dead letter API is started."""
@@ -217,7 +219,7 @@ class Session:
         assert self.addresses is not None
         variables = service_environment(self.addresses, port, self.configuration.settings)
         variables |= self.service_environment
-        await self._spawn(name, ["service"], variables | dict(settings or {}))
+        await self._spawn(name, [self.service_module], variables | dict(settings or {}))
         async with aiohttp.ClientSession() as http:
             await self._wait_for(name, lambda: _responds_ok(http, f"http://127.0.0.1:{port}/readyz"))
 

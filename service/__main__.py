@@ -16,6 +16,7 @@ from starlette.applications import Starlette
 
 from automation.assembly import create
 from automation.ports import NULL_TRACER, Tracer
+from automation.runs.pods import PodIdentity
 from service.app import create_app
 from service.config.settings import Settings, TracingSettings, read
 from service.config.variables import SettingsError
@@ -37,16 +38,16 @@ _YOUNG_OBJECTS: Final = 20_000
 """Number of allocations that trigger a garbage collection. Two events allocate about this many."""
 
 
-def main() -> int:
+def main(pod_identity: type[PodIdentity] = PodIdentity) -> int:
     """Serve until a signal arrives, and return the exit status."""
-    return run(read, application)
+    return run(read, lambda settings: application(settings, pod_identity))
 
 
-def application(settings: Settings) -> Starlette:
+def application(settings: Settings, pod_identity: type[PodIdentity] = PodIdentity) -> Starlette:
     """Return the application, ready to run. Raises SettingsError."""
     tracer = create_tracer(settings.tracing)
     try:
-        automation = create(settings.automation, tracer)
+        automation = create(settings.automation, tracer, pod_identity)
     except ValueError as error:  # The configured engine or state backend is not supported.
         raise SettingsError((str(error),)) from error
     app = create_app(automation, settings.http, tracer)

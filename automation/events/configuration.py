@@ -208,7 +208,7 @@ class Configuration:
         "How much longer the last instance keeps running before an idle function scales to zero, in seconds. "
         "An invocation during that time has no cold start.",
         label="keep-warm period in seconds",
-        environment_default=lambda settings: settings.functions.keep_warm_seconds,
+        environment_default="functions.keep_warm_seconds",
     )
     target_burst_capacity: int | None = scalar(
         "scaling.targetBurstCapacity",
@@ -227,7 +227,7 @@ class Configuration:
         (1, MAX_TIMEOUT_SECONDS),
         "The maximum duration of an invocation, in seconds.",
         label="timeout in seconds",
-        environment_default=lambda settings: settings.function_timeout_seconds,
+        environment_default="function_timeout_seconds",
     )
     env: tuple[tuple[str, str], ...] = ()
     """Names and values of environment variables, sorted by name."""

@@ -5,14 +5,10 @@ The parser, the JSON Schema, the reference page, plans and the function's manife
 """
 
 import dataclasses
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from automation.events.string_formats import Syntax
-
-if TYPE_CHECKING:
-    from automation.settings import AutomationSettings
 
 Allowed = tuple[int, int] | Syntax | type[bool]
 """The inclusive bounds of an integer, the syntax of a string, or `bool`."""
@@ -34,8 +30,8 @@ class ScalarField:
     """What a plan calls the field. Every field of `Configuration` needs one."""
     default: Any = None
     """The attribute's default. In `Configuration` it is None, and that of `FunctionArgs` applies."""
-    environment_default: "Callable[[AutomationSettings], Any] | None" = None
-    """Returns the default of a field of `Configuration`, if the environment sets it."""
+    environment_default: str = ""
+    """The attribute of `AutomationSettings` that has the default of a field of `Configuration`, if any."""
     is_default_in_schema: bool = False
 
     @property

@@ -9,6 +9,7 @@ import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import replace
+from operator import attrgetter
 from typing import Any, Final
 
 from automation.events import cron
@@ -454,7 +455,7 @@ def _public_address(
 def _scalar_args(deployment: Deployment, settings: AutomationSettings) -> dict[str, Any]:
     """Return the scalar fields that the function or the environment sets. The component has the others."""
     defaults = {
-        name: field.environment_default(settings)
+        name: attrgetter(field.environment_default)(settings)
         for name, field in SCALARS.items()
         if field.environment_default
     }

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Final, Literal
 
 from automation.api_types.functions import FunctionSummaryJson, QuotaUsageJson
@@ -22,6 +23,17 @@ _LIST_FIELDS: Final[Mapping[Quota, _ListField]] = {
     Quota.MEMORY: "max_memory_mib",
 }
 """The fields of a function's list entry that report its usage."""
+
+
+@dataclass(frozen=True)
+class Usage:
+    """How much of a quota a tenant uses."""
+
+    used: int
+    limit: int | None
+    """None means no limit."""
+    increase: int = 0
+    """The part of `used` that a planned change adds."""
 
 
 def usage_of(state: FunctionState) -> dict[str, int]:

@@ -1,1 +1,1 @@
-"""Function invocations by events, schedules, custom events and Jobs, and their statistics."""
+"""Function invocations by events, schedules and custom events, and their statistics."""

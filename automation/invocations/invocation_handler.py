@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
@@ -16,7 +16,6 @@ from automation.events.model import CustomEvent, FunctionId, Invocation, JobStar
 from automation.functions import replies
 from automation.invocations.custom_events import CustomEventRouter, contains_events
 from automation.invocations.invoker import Invoker
-from automation.invocations.job_runs import JobRuns
 from automation.invocations.messages import direct_request
 from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, withheld_error
 from automation.invocations.signed_invocations import SignedInvocations
@@ -29,6 +28,16 @@ MAX_PUBLISH_WAIT_SECONDS: Final = 1.0
 """How long a function's response waits for the Broker to accept the events that it returns."""
 
 
+class JobStarter(Protocol):
+    """Runs a function as a Kubernetes Job. Methods raise PlatformError."""
+
+    def start(self, event: JobStart) -> Reply | None:
+        """Start a run. Return None if the function has not enabled Jobs."""
+
+    def start_scheduled(self, invocation: Invocation) -> Reply | None:
+        """Start the run of a schedule. Return None if that schedule does not use Jobs."""
+
+
 @dataclass(kw_only=True)
 class InvocationHandler:
     """Use it from one event loop only."""
@@ -36,7 +45,7 @@ class InvocationHandler:
     invoker: Invoker
     signed_invocations: SignedInvocations
     custom_events: CustomEventRouter
-    job_runs: JobRuns
+    job_runs: JobStarter
     runs: Runs
     stopped_loops: StoppedLoops
     resolve: Callable[[FunctionId], Awaitable[FunctionId]]

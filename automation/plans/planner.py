@@ -5,13 +5,12 @@ An event whose plan triggers a gate waits for approval. The same event with that
 
 import datetime
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
 from automation.api_types.plans import Effect, PlanJson
-from automation.builds.preparation import PreparedContext
 from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.open_runs import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated
@@ -44,16 +43,15 @@ from automation.functions.program import function_args, function_program, histor
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
 from automation.functions.state_machine import decide
-from automation.invocations.job_runs import max_concurrent_jobs
+from automation.jobs.job_runs import max_concurrent_jobs
 from automation.plans.approval_gate_tracker import ApprovalGates
 from automation.plans.code_changes import compare_code
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, SourceStore
-from automation.quotas.enforcement import Usage
 from automation.settings import AutomationSettings
 from automation.source import build_context
+from automation.updates.collaborators import Proposal
 from components.manifests import function as manifests
-from components.settings.tenant_quotas import Quota
 from kn_common.system import System
 
 _BOOKKEEPING: Final = ("desired_at", "handled", "known", "wary", "strict_wrappers")
@@ -119,27 +117,14 @@ class Planner:
 
 
 class PlannedEvent:
-    """The changes that an event would make. Creating it has no side effects.
+    """The changes that an event would make. Creating it has no side effects, and raises PlatformError."""
 
-    `pending` is the event that is pending approval, if any. `quota_usage` is the tenant's usage after the
-    event, for the quotas that it increases. The constructor raises PlatformError.
-    """
-
-    def __init__(
-        self,
-        request: EventInput,
-        before: FunctionState,
-        decision: Decision,
-        context: PreparedContext | None,
-        pending: PendingApproval | None,
-        planner: Planner,
-        now: datetime.datetime,
-        quota_usage: Mapping[Quota, Usage],
-    ) -> None:
-        self.quota_usage = quota_usage
-        self.request, self.before, self.context = request, before, context
-        self.pending, self.planner, self._now = pending, planner, now
-        state, commands = decision
+    def __init__(self, proposal: Proposal, planner: Planner) -> None:
+        request, before, now = proposal.request, proposal.before, proposal.now
+        self.quota_usage = proposal.quota_usage
+        self.request, self.before, self.context = request, before, proposal.context
+        self.pending, self.planner, self._now = proposal.pending, planner, now
+        state, commands = proposal.decision
         reply = next(command.reply for command in commands if isinstance(command, SendReply))
         self.reply = with_url(reply, state, planner.settings)
         """The reply that the event would get."""

@@ -11,12 +11,12 @@ next to each other, so previews never block them.
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass
 
 from automation.errors import StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import quota_usage
+from automation.functions.quota_usage import Usage
 from automation.quotas.rejections import quota_exceeded
 from automation.quotas.reservations import Amounts, Reservations
 from automation.quotas.stage_expiries import Expiries
@@ -28,17 +28,6 @@ from kn_common.system import System
 
 ReadUsage = Callable[[], Mapping[FunctionId, Amounts]]
 """Returns the recorded usage of a tenant's functions in all stages. Raises PlatformError."""
-
-
-@dataclass(frozen=True)
-class Usage:
-    """How much of a quota a tenant uses."""
-
-    used: int
-    limit: int | None
-    """None means no limit."""
-    increase: int = 0
-    """The part of `used` that a planned change adds."""
 
 
 class TenantQuotas:

@@ -4,7 +4,10 @@ import datetime
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from automation.concurrency.threads import BoundedExecutor
 from automation.events.model import FunctionId
+from components.manifests.function_connections import FUNCTIONS, names_from_labels
+from kn_common.system import System
 
 FIRST_SEEN_AT: Final = "firstSeenAt"
 """Key that the pod watch adds to a pod whose creation it saw: the time in seconds since the Unix epoch."""
@@ -27,23 +30,48 @@ class Peer(NamedTuple):
     """The pod name that it states. It only selects among the pods that the other fields prove."""
 
 
-def find_pod(peer: Peer, list_pods: ListPods, *, shares_address: bool) -> Pod | None:
-    """Return the function pod that sent a request, or None. Raises DependencyUnavailable.
+class PodIdentity:
+    """Checks which function's pod a request comes from. Methods raise PlatformError."""
 
-    The name must match too, because the list of pods can still show an address's previous owner.
-    `shares_address` is set on the local platform, where all pods connect from one address.
-    """
-    if peer.service_account:
-        pods: Sequence[Pod] = [
-            pod
-            for pod in list_pods(None, "")
-            if pod["spec"].get("serviceAccountName") == peer.service_account
-        ]
-    else:
-        pods = list_pods(None, "" if shares_address else peer.address)
-    return next(
-        (pod for pod in pods if _hostname(pod["metadata"]["name"]) == _hostname(peer.claimed_pod)), None
-    )
+    def __init__(self, list_pods: ListPods, system: System) -> None:
+        self._list_pods = list_pods
+        self._lookups = BoundedExecutor(what="events of this pod are being published", system=system)
+
+    def find_pod(self, peer: Peer) -> Pod | None:
+        """Return the function pod that sent a request, or None.
+
+        The name must match too, because the list of pods can still show an address's previous owner.
+        """
+        if peer.service_account:
+            pods: Sequence[Pod] = [
+                pod
+                for pod in self._list_pods(None, "")
+                if pod["spec"].get("serviceAccountName") == peer.service_account
+            ]
+        else:
+            pods = self._list_pods(None, peer.address)
+        return next(
+            (pod for pod in pods if _hostname(pod["metadata"]["name"]) == _hostname(peer.claimed_pod)), None
+        )
+
+    async def is_pod_of(self, peer: Peer, function: FunctionId) -> bool:
+        """Whether a request comes from a function's pod. A service account needs the resolved name."""
+        if peer.service_account:
+            return peer.service_account == function.name
+        return bool(await self._lookups.run(lambda: self._list_pods(function, peer.address), peer.address))
+
+    async def may_invoke(self, address: str, tenant_id: str) -> bool:
+        """Whether a pod is a function that may invoke a tenant's functions."""
+        pods = await self._lookups.run(lambda: self._list_pods(None, address), address)
+        return any(
+            FunctionId.from_labels(pod).third_party_id == tenant_id
+            and FUNCTIONS in names_from_labels(pod["metadata"]["labels"])
+            for pod in pods
+        )
+
+    def close(self) -> None:
+        """Release threads."""
+        self._lookups.close()
 
 
 def creation_time(pod: Pod) -> float:

@@ -16,7 +16,7 @@ from automation.runs.dropped_records import DroppedRecords
 from automation.runs.failure_recorder import FailureRecorder
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory, has_invocation_history
-from automation.runs.pods import ListPods, Peer, Pod, find_pod
+from automation.runs.pods import ListPods, Peer, Pod, PodIdentity
 from automation.runs.store import Query, RunStore
 from kn_common.system import REAL, System
 
@@ -40,7 +40,7 @@ class RecordReceiver:
         dropped: DroppedRecords,
         get_state: Callable[[FunctionId], FunctionState],
         list_pods: ListPods,
-        is_local: bool,
+        identity: PodIdentity,
         now: Callable[[], datetime.datetime],
         system: System = REAL,
     ) -> None:
@@ -49,8 +49,7 @@ class RecordReceiver:
         self._dropped = dropped
         self._has_room = runs.budget.has_room
         self._get_state = get_state
-        self._list_pods = list_pods
-        self._is_local = is_local
+        self._identity = identity
         self._now = now
         self._system = system
         self._failures = FailureRecorder(runs, get_state, list_pods, self._drop, now, system)
@@ -63,7 +62,7 @@ class RecordReceiver:
     async def identify(self, peer: Peer) -> Pod | None:
         """Return the function pod that sent a request, or None. Raises PlatformError."""
         return await self._lookups.run(
-            lambda: find_pod(peer, self._list_pods, shares_address=self._is_local),
+            lambda: self._identity.find_pod(peer),
             peer.service_account or peer.address,
         )
 

@@ -33,8 +33,8 @@ from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
 from automation.invocations.function_triggers import FunctionTriggers
-from automation.invocations.job_runs import JobRuns
 from automation.invocations.process_exits import ProcessExits
+from automation.jobs.job_runs import JobRuns
 from automation.ports import DeploymentEngine
 from automation.rollouts.public_addresses import PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver

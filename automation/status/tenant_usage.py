@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from automation.builds.queue import BuildQueueReader
-from automation.invocations.job_runs import JobRuns
+from automation.jobs.job_runs import JobRuns
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.jobs import read_running_jobs

@@ -17,7 +17,6 @@ from typing import Final
 from automation.builds import preparation, spans
 from automation.builds.preparation import PreparedContext
 from automation.compat import replicas
-from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.model import (
     BuildComplete,
@@ -40,7 +39,6 @@ from automation.functions import (
     approval_policy,
     build_results,
     public_access,
-    quota_usage,
     reused_images,
     revisions,
     rollouts,
@@ -59,7 +57,6 @@ from automation.functions.inputs import (
     CodeRequest,
     EventInput,
     Observation,
-    Promotion,
     Reconcile,
     RolloutObserved,
     ServiceLost,
@@ -75,7 +72,6 @@ from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
 from automation.outbox.outbox import Outbox
 from automation.periodic.periodic_tasks import map_in_context
-from automation.plans import planner
 from automation.ports import (
     BuildObserver,
     DeploymentEngine,
@@ -85,17 +81,12 @@ from automation.ports import (
     SourceStore,
     StackMoved,
 )
-from automation.quotas.enforcement import Usage
-from automation.quotas.jobs import read_running_jobs
-from automation.quotas.reservations import Amounts
 from automation.rollouts import public_probe
 from automation.settings import AutomationSettings
 from automation.source.image_layers import NotReplaceable, PushedImage
-from automation.stages import promotion
-from automation.updates import event_admission
+from automation.updates.collaborators import Collaborators, Proposal
 from components import naming
 from components.manifests.function import WEB
-from components.settings.tenant_quotas import Quota
 from monitor.failures import Reason
 
 _SPAN_NAMES: Final[Mapping[type[Command], str]] = {
@@ -111,7 +102,7 @@ _MAX_COMMAND_CHARACTERS: Final = 4000
 _LOG: Final = logging.getLogger(__name__)
 
 
-def process_event(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Dependencies) -> Reply:
+def process_event(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Collaborators) -> Reply:
     """Process one event and persist the result. Raises PlatformError.
 
     Processing restarts on a write conflict. A dry run stops before the first side effect. `superseded` are
@@ -120,14 +111,14 @@ def process_event(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps:
     return records.retry_on_conflict(partial(_process, event, superseded, deps), deps.system)
 
 
-def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Dependencies) -> Reply:
+def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Collaborators) -> Reply:
     now, meta = deps.clock(), event.meta
     with contextlib.ExitStack() as cleanup:
         # Read the function's record, and add server-side data to the request.
         with deps.tracer.span("read stack"):
             record = _read_record(event, deps)
         before = _current_state(record, now)
-        event = event_admission.check_with_state(event, before, deps, has_record=record.is_known)
+        event = deps.policies.admit(event, before, has_record=record.is_known)
         is_new, pending_approval = not before.has_handled(meta), before.pending_approval
         request = EventInput(event=event, superseded=superseded)
         if is_new:
@@ -139,11 +130,11 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
             context = _prepare_build_context(code, before, deps, now)
             cleanup.callback(context.close)
             if request.promotion:
-                adopted = promotion.adopt_context(context, code, request.promotion, deps.store, deps.settings)
+                adopted = deps.policies.adopt_context(context, code, request.promotion)
                 context = cleanup.enter_context(adopted)
             if context.build.handler.startswith(WEB) and not meta.dry_run:
                 replicas.require_web_application_support(deps.services)
-            notes = [*context.notes, *event_admission.check_upgrade_evidence(event, before, deps)]
+            notes = [*context.notes, *deps.policies.admit_code(event, before)]
             request = replace(request, build=context.build)
 
         # Decide the function's next state.
@@ -154,23 +145,21 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
             )
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
-        usage = cleanup.enter_context(_reserve_quota(before, decision.state, event, deps))
+        usage = cleanup.enter_context(deps.policies.reserve_quota(before, decision.state, event))
         if context and (request.promotion or _starts_new_build(before, decision)):
-            cleanup.enter_context(_reserve_storage(before, context, event, deps))
+            cleanup.enter_context(deps.policies.reserve_storage(before, context, event))
         is_first_write = not (record.is_known or meta.dry_run) and decision.state != before
         if is_first_write and not deps.names.claim(before.function):
             raise StackMoved(f"the name {before.function.name} was claimed concurrently by another function")
 
         # Create a plan for a dry run or an approval gate.
         skips_gates = isinstance(event, ServiceDelete | FunctionRestart) and event.skips_gates
-        has_gates = not skips_gates and deps.gates.rules_for(before.function)
-        if meta.dry_run or (is_new and (meta.plan_id or has_gates)):
-            plan = planner.PlannedEvent(
-                request, before, decision, context, pending_approval, deps.planner, now, usage
-            )
-            if meta.dry_run:
-                return plan.dry_run_reply().with_notes(notes)
-            decision, approved = planner.apply_gates(plan, decision, now)
+        has_gates = not skips_gates and deps.policies.has_gates(before.function)
+        proposal = Proposal(request, before, decision, context, pending_approval, now, usage)
+        if meta.dry_run:
+            return deps.policies.preview(proposal).with_notes(notes)
+        if is_new and (meta.plan_id or has_gates):
+            decision, approved = deps.policies.apply_gates(proposal)
 
         # Schedule a new build: push it in process, reserve a slot, or queue it.
         pushed = None
@@ -205,7 +194,7 @@ def _is_copy_of_result(duplicate: FunctionEvent, settings: AutomationSettings) -
 
 
 def process_observation(
-    function: FunctionId, observation: Observation, deps: Dependencies, version: str = ""
+    function: FunctionId, observation: Observation, deps: Collaborators, version: str = ""
 ) -> bool:
     """Apply something that the control plane observed, such as rollout status or drift.
 
@@ -218,7 +207,7 @@ def process_observation(
 
 
 def _apply_observation(
-    function: FunctionId, observation: Observation, deps: Dependencies, version: str
+    function: FunctionId, observation: Observation, deps: Collaborators, version: str
 ) -> bool:
     record, now = deps.names.read(function), deps.clock()
     if version and record.version != version:
@@ -247,17 +236,17 @@ def _apply_observation(
     return replace(state, outbox=before.outbox) != before
 
 
-def _is_rollout_of_other_replica(record: Record, now: datetime.datetime, deps: Dependencies) -> bool:
+def _is_rollout_of_other_replica(record: Record, now: datetime.datetime, deps: Collaborators) -> bool:
     """Whether a replica with other settings has just started a revision, and is expected to record it.
 
     If this replica recorded it, it would replace the revision, and the two would keep undoing each other.
     """
     rollout = record.state.rollout
     is_new = rollout is not None and rollout.step_at is None and now - rollout.began_at < _HANDOVER_TIME
-    return is_new and _needs_new_instances(record, deps) and deps.renewals.is_rolling_update()
+    return is_new and _needs_new_instances(record, deps) and deps.is_rolling_update()
 
 
-def _needs_new_instances(record: Record, deps: Dependencies) -> bool:
+def _needs_new_instances(record: Record, deps: Collaborators) -> bool:
     return applied_settings.needs_new_instances(record, deps.settings, deps.services.service)
 
 
@@ -278,41 +267,7 @@ class _Change:
     context: PreparedContext | None
 
 
-def _reserve_quota(
-    before: FunctionState, after: FunctionState, event: FunctionEvent, deps: Dependencies
-) -> contextlib.AbstractContextManager[Mapping[Quota, Usage]]:
-    """Reserve the quota that the function's next state needs. See `TenantQuotas.reserve`."""
-    tenant = before.function.owner
-
-    def read_usage() -> dict[FunctionId, Amounts]:
-        counts_jobs = deps.quotas.limits(tenant, (Quota.CPU, Quota.MEMORY))
-        jobs = read_running_jobs(deps.job_runs.queue(), tenant) if counts_jobs else {}
-        return deps.quotas.read_functions(tenant) | jobs
-
-    used, requested = quota_usage.usage_of(before), quota_usage.usage_of(after)
-    return deps.quotas.reserve(
-        before.function, used, requested, read_usage, dry_run=event.meta.dry_run, has_ttl=_has_ttl(event)
-    )
-
-
-def _reserve_storage(
-    before: FunctionState, context: PreparedContext, event: FunctionEvent, deps: Dependencies
-) -> contextlib.AbstractContextManager[None]:
-    """Reserve room for a build's context. A full quota never prevents the rebuild of a revision."""
-    key, dry_run = context.build.context_key, event.meta.dry_run
-    is_rebuild = context.build.content_hash in before.content_hashes
-    if is_rebuild or not deps.storage_quota.needs_room(before.function, key):
-        return contextlib.nullcontext()
-    return deps.storage_quota.reserve(
-        before.function, key, context.archive, dry_run=dry_run, has_ttl=_has_ttl(event)
-    )
-
-
-def _has_ttl(event: FunctionEvent) -> bool:
-    return isinstance(event, FunctionDeploy) and event.ttl_seconds is not None
-
-
-def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
+def _read_record(event: FunctionEvent, deps: Collaborators) -> Record:
     """Return the function's record.
 
     Before a new revision is rolled out, the status of the running revision is recorded, because a later
@@ -329,7 +284,7 @@ def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
 
 
 def _enrich_request(
-    state: FunctionState, request: EventInput, deps: Dependencies
+    state: FunctionState, request: EventInput, deps: Collaborators
 ) -> tuple[FunctionState, EventInput]:
     """Add server-side data to the request: image digest, queue state and policies.
 
@@ -341,48 +296,33 @@ def _enrich_request(
         event = _with_pod_events(event, deps.builds)
     if isinstance(event, FunctionRollback):
         event = _rebuild_if_image_missing(event, state, deps.images)
-    if deps.images.needs_digests or deps.gates.rules_for(state.function):
+    if deps.images.needs_digests or deps.policies.has_gates(state.function):
         event = _pin_image_digest(event, deps.images)
     if isinstance(event, BuildComplete):
         state, event = _verify_build_result(state, event, deps.images, settings)
         event = _with_image_command(event, state, deps.images)
     if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, pending_approval=None)
-    promoted = _read_promotion(event, deps) if isinstance(event, FunctionDeploy) else None
+    promoted = deps.policies.read_promotion(event) if isinstance(event, FunctionDeploy) else None
     queue = (
         deps.build_queue.read_for_new_build(event.function.third_party_id)
         if isinstance(event, BuildRequest) and not promoted
         else None
     )
-    durable = isinstance(event, FunctionDeploy) and event.configuration.durable
-    may_evict_revision = len(state.previous) >= revisions.HISTORY_LIMIT and state.may_have_runs
-    return state, replace(
+    request = replace(
         request,
         event=event,
         promotion=promoted,
-        not_durable=deps.not_durable() if durable else "",
         build_queue=queue,
         waits=meta.dry_run and queue is not None,
         policy=settings.rollout,
-        differing_calls=deps.gates.max_differing_invocations(state.function),
         scan_policy=settings.scans,
         architecture=settings.functions.architecture,
         requested_by=pending_approval.by
         if pending_approval and pending_approval.plan_id == meta.plan_id
         else "",
-        awaited=deps.open_runs.revisions(state.function) if may_evict_revision else frozenset(),
     )
-
-
-def _read_promotion(event: FunctionDeploy, deps: Dependencies) -> Promotion | None:
-    """Return the revision of another stage that an event promotes, if any. Raises PlatformError."""
-    if event.promoted_from is None:
-        return None
-    source = deps.state(event.function.in_stage(event.promoted_from.stage))
-    selected = promotion.select_revision(event, source, deps.settings.scans)
-    if _image_is_missing(selected.deployment.image, deps.images):
-        raise promotion.rejection(event, "its image no longer exists; rebuild it there with --force")
-    return selected
+    return state, deps.policies.enrich(request, state)
 
 
 def _with_pod_events(event: BuildFailed, builds: BuildObserver) -> BuildFailed:
@@ -407,7 +347,7 @@ def _rebuild_if_image_missing(
     event: FunctionRollback, state: FunctionState, images: ImageRegistry
 ) -> FunctionRollback | BuildStart:
     """Turn a rollback into a rebuild if the target image is missing from the registry."""
-    if state.removed and state.deleted_at and _image_is_missing(state.removed.deployment.image, images):
+    if state.removed and state.deleted_at and is_image_missing(state.removed.deployment.image, images):
         raise InvalidEvent(f"{state.function} was deleted and its image no longer exists: deploy it again")
     if state.deployment is None:
         return event
@@ -416,14 +356,14 @@ def _rebuild_if_image_missing(
         if (
             target.content_hash
             and target.image != state.deployment.image
-            and _image_is_missing(target.image, images)
+            and is_image_missing(target.image, images)
         ):
             reason = event.reason or f"the image of revision {target.number} no longer exists"
             return BuildStart.rebuild(event.meta, event.function, target.number, reason)
     return event
 
 
-def _image_is_missing(image: str, images: ImageRegistry) -> bool:
+def is_image_missing(image: str, images: ImageRegistry) -> bool:
     """True only if the registry confirms it. An unreachable registry must not block a rollback."""
     try:
         return images.has_image(image) is False
@@ -495,7 +435,7 @@ def _with_image_command(
 
 
 def _prepare_build_context(
-    code: CodeRequest, state: FunctionState, deps: Dependencies, now: datetime.datetime
+    code: CodeRequest, state: FunctionState, deps: Collaborators, now: datetime.datetime
 ) -> PreparedContext:
     """Prepare the build context, and look up an image that differs only in its code."""
     with deps.tracer.span("prepare context"):
@@ -518,7 +458,7 @@ def _schedule_build(
     before: FunctionState,
     decision: Decision,
     context: PreparedContext,
-    deps: Dependencies,
+    deps: Collaborators,
     cleanup: contextlib.ExitStack,
 ) -> tuple[Decision, PushedImage | None]:
     """Push a code-only layer in process if possible. Otherwise reserve a slot or queue the build.
@@ -573,7 +513,7 @@ def _enqueue_lifecycle_events(
     return outbox.add_events(before, after, event, now) if outbox else after
 
 
-def _execute_commands(commands: Sequence[Command], change: _Change, deps: Dependencies) -> Reply | None:
+def _execute_commands(commands: Sequence[Command], change: _Change, deps: Collaborators) -> Reply | None:
     """Execute the commands in order and return the reply, if any."""
     reply = None
     for command in commands:
@@ -636,7 +576,7 @@ def _close_address_first(
     return stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **write_options).version
 
 
-def _replaces_instances(command: ApplyStack, change: _Change, deps: Dependencies) -> bool:
+def _replaces_instances(command: ApplyStack, change: _Change, deps: Collaborators) -> bool:
     """Whether an update of the objects gives a deployment that already runs another Knative revision."""
     if change.state.deployment is None:
         return False
@@ -645,11 +585,11 @@ def _replaces_instances(command: ApplyStack, change: _Change, deps: Dependencies
     )
 
 
-def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> None:
+def _update_stack(command: ApplyStack, change: _Change, deps: Collaborators) -> None:
     """Update the function's stack to the next state, and notify the observers."""
     # Plans and lifecycle events are derived before this, so they describe only what was requested.
     if not command.records:
-        suspended = change.state.deployment is not None and deps.tenants.is_suspended(change.state.function)
+        suspended = change.state.deployment is not None and deps.policies.is_suspended(change.state.function)
         change = replace(change, state=replace(change.state, suspended=suspended))
     replaces_instances = not command.records and _replaces_instances(command, change, deps)
     if replaces_instances:

@@ -15,6 +15,7 @@ import psutil
 
 from benchmarks.delivery.functions import ECHO, TENANT
 from benchmarks.delivery.load import Target
+from benchmarks.other_release import use_control_plane
 from components import naming
 from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests import consumer
@@ -123,8 +124,8 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
     assert session.addresses is not None
     variables = {"BROKER_URL": broker_url, "PARSER_START_REPLY": "false", "DRIFT_CHECKS_PER_MINUTE": "0"}
     if root.name != BASELINE:
-        # Without PYTHONSAFEPATH, Python would import the release in the working directory.
-        session.service_environment = variables | {"PYTHONPATH": str(root), "PYTHONSAFEPATH": "1"}
+        session.service_environment = variables
+        use_control_plane(session, root)
         await session.restart_service()
         yield session.addresses.service, session.pids[SERVICE]
         return

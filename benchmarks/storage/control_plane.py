@@ -12,7 +12,7 @@ from automation.app import Automation
 from automation.dependencies import Dependencies
 from automation.periodic.periodic_tasks import BUILDS, REPLAY_TESTS, ROLLOUTS
 from kn_common.system import REAL
-from service.__main__ import main
+from local.control_plane import main
 
 _BUILD_POLL_SECONDS: Final = 20
 """Longer than a build and its rollout, so that `deploy` polls twice: when it begins, and when it is over."""

@@ -6,7 +6,7 @@ import json
 import os
 import sys
 import tempfile
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -24,7 +24,7 @@ from kn_common.variables import to_variables
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.emulator.addresses import ACCESS_KEY, SECRET_KEY, Addresses
-from local.processes import ROOT, SERVICE, Session
+from local.processes import ROOT, Session
 from local.settings import service_environment
 from service.config.settings import read
 
@@ -36,12 +36,6 @@ def name_function(number: int) -> FunctionId:
     """Return a function of the fleet. The first ten belong to TENANT."""
     tenant, index = divmod(number, TENANT_SIZE)
     return FunctionId(f"t{tenant:04}" if tenant else TENANT, f"f{index}")
-
-
-class _Session(Session):
-    async def _spawn(self, name: str, module: list[str], variables: Mapping[str, str]) -> None:
-        module = ["benchmarks.storage.control_plane"] if name == SERVICE else module
-        await super()._spawn(name, module, variables)
 
 
 class Environment:
@@ -135,8 +129,12 @@ async def start_environment() -> AsyncIterator[Environment]:
             "SKIPPED_SECONDS_FILE": str(folder / "skipped"),
         }
         stack = stack_configuration.load({"defaults": CURRENT_DEFAULTS, "driftChecksPerMinute": "30"})
-        session = _Session(
-            folder / "data", folder / "cache", service_environment=variables, configuration=stack
+        session = Session(
+            folder / "data",
+            folder / "cache",
+            service_environment=variables,
+            configuration=stack,
+            service_module="benchmarks.storage.control_plane",
         )
         cleanup.push_async_callback(session.stop)
         addresses = await session.start()

@@ -1,12 +1,12 @@
 """Keeps a token that is limited to temporary stages from changing a permanent stage through a route.
 
-`automation.updates.event_admission` checks its events.
+`automation.policies.event_admission` checks its events.
 """
 
 from starlette.requests import Request
 
+from automation.policies.event_admission import require_temporary_stage
 from automation.stages.manager import StageManager
-from automation.updates.event_admission import require_temporary_stage
 from service.route_policy import RoutePolicy
 from service.routes.routing import Admit, Recheck
 

@@ -5,6 +5,7 @@ import datetime
 import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
@@ -14,12 +15,14 @@ from automation.logs.lines import PodLine
 from automation.retention.volume import StorageVolume
 from automation.runs import history_buffer
 from automation.runs.failure_samples import MAX_SIMILAR_FAILURES, PROCESS_ENDED
+from automation.runs.pods import Peer
 from automation.runs.record import FAILURE_RESPONSE, milliseconds
 from automation.runs.store import Query
 from automation.settings import AutomationSettings
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels
+from local.control_plane import ClaimedIdentity
 from service.app import create_app
 from service.endpoints import record_endpoint
 from service.http.rate_limits import Rate
@@ -192,8 +195,17 @@ async def test_long_pod_name_is_matched_by_its_host_name(site, replica):
     assert (await replica.post(batch(), "p" * 62, "10.0.0.3")).status_code == 204
 
 
-async def test_local_platform_identifies_pods_by_name(site):
+async def test_environment_name_does_not_relax_pod_identity(site):
     site.reconfigure(environment="local")
+    peer, lookups = Peer("127.0.0.1", "", "pod"), site.automation.lookups
+
+    assert await site.automation.records.identify(peer) is None
+    assert not await lookups.is_pod_of(peer, site.function)
+    assert not await lookups.may_invoke(peer.address, site.function.third_party_id)
+
+
+async def test_local_platform_identifies_pods_by_name(site):
+    site.connect = partial(site.connect, pod_identity=ClaimedIdentity)
     replica = Replica(site)
     await replica.send("other", "127.0.0.1", failed=[site.failure("e1")])
 

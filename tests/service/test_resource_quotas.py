@@ -9,7 +9,7 @@ import pytest
 
 from automation.errors import QuotaExceeded
 from automation.events.model import FunctionId
-from automation.invocations.job_results import JobRunWatcher
+from automation.jobs.job_results import JobRunWatcher
 from automation.metering.lifetimes import PodLifetimes
 from components.manifests import invocation_records
 from components.settings.environment_defaults import CAPACITIES

@@ -8,6 +8,7 @@ from collections import defaultdict
 from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
 from automation.background.reconciler import RECONCILER_SECONDS
+from automation.background.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.outbox_events import Kind
@@ -18,7 +19,6 @@ from automation.functions.state import FunctionState
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, GuardedSink, Sinks
-from automation.rollouts.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds

@@ -9,9 +9,9 @@ import pytest
 from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobLimits
 from automation.events.parser import parse
-from automation.invocations import job_results, job_runs
-from automation.invocations.job_results import JobRunWatcher
-from automation.invocations.job_runs import JobRuns
+from automation.jobs import job_results, job_runs
+from automation.jobs.job_results import JobRunWatcher
+from automation.jobs.job_runs import JobRuns
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.tenant_records import TenantRecords
 from automation.runs.record import run_id

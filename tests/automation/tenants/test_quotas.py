@@ -9,7 +9,7 @@ import pytest
 from automation.errors import QuotaExceeded, StackBusy
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
-from automation.invocations.job_runs import limits_of
+from automation.jobs.job_runs import limits_of
 from automation.quotas import reservations
 from components.settings import tenant_quotas
 from components.settings.functions import FunctionSettings

@@ -7,8 +7,8 @@ the sender. It has three steps, because each check runs as soon as the data that
 2. `admit_to_stage` runs when it is the event's turn, and checks the function's tenant and stage.
 3. `check_with_state` runs once the function's state is read, which shows whether the event is a duplicate.
 
-Quotas and approval gates judge the state that would result from an event, so `event_processor` applies them.
-It also calls `check_upgrade_evidence`, once the code has shown that nothing else rules out an upgrade.
+Quotas and approval gates judge the state that would result from an event, so they follow the decision.
+`check_upgrade_evidence` runs once the code has shown that nothing else rules out an upgrade.
 """
 
 import contextlib
