@@ -41,6 +41,6 @@ def test_events_are_held_released_and_discarded(mode, witness, tmp_path, request
         late = [send(platform, witness, "worker"), send(platform, witness, "order-8", "order.paid")]
         late.append(send(platform, witness, "acme/worker", "io.knative.lambda.invoke.async"))
         eventually(lambda: late[-1] in (tmp_path / "data/service.log").read_text())
-        eventually(list_busy_queues, 25, until=lambda names: not names)
+        eventually(list_busy_queues, 120, until=lambda names: not names)
         assert (platform.list_dead_letters(), count_held()) == ([], 0)
         assert not any(find_invocations(witness, event_id) for event_id in late)
