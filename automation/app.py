@@ -375,9 +375,9 @@ class Automation:
             return replies.acknowledged(event.kind)
         if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
             self.schedules.record(event.function, str(event.metadata["schedule"]))
-        if (
-            isinstance(event, CustomEvent) and self.deps.tenants.cached
-        ):  # Publishing must not need the storage.
+        if not isinstance(event, CustomEvent):
+            self.deps.tenants.require_current(event.function.owner, event.meta)
+        elif self.deps.tenants.cached:  # Publishing must not need the storage.
             self.deps.tenants.require_active(tenant_of(event.attributes))
         if isinstance(event, Invocation | JobStart | CustomEvent):
             return await self._invocations.handle(event)

@@ -104,10 +104,8 @@ class Loki:
 
     def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
         """See StoredLogSource. Lines logged over a minute before a match are omitted."""
-        pods, since = (
-            pod_name_pattern(function, self._get_state),
-            max(since, self._find_earliest(function, time.time_ns())),
-        )
+        pods = pod_name_pattern(function, self._get_state)
+        since = max(since, self._find_earliest(function, time.time_ns()))
         if since > until:
             return
         times = sorted(line.at for line in self._fetch_page(pods, since, until, PAGE_SIZE, "backward", text))

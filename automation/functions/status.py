@@ -367,9 +367,9 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _failed_invocation_conditions(description, observed)
     yield from _loop_conditions(description, observed)
-    for run, step in [each for each in observed.asking if texts.is_blocked(each[1])][:1]:
-        if description.get("suspended"):
-            break
+    blocked = [(run, step) for run, step in observed.asking if texts.is_blocked(step)]
+    if blocked and not description.get("suspended"):
+        run, step = blocked[0]
         yield Condition(
             reason=Reason.RUN_BLOCKED,
             title="A durable run cannot continue",

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from automation.concurrency.documents import Bucket, Document, Documents
 from automation.errors import Suspended, TenantDeleted
-from automation.events.model import FunctionId
+from automation.events.model import EventMeta, FunctionId
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.periodic.task_leases import TaskCursor
 from automation.settings import BuildLimits
@@ -27,6 +27,8 @@ TASK: Final = "tenants"
 POLL_SECONDS: Final = 2.0
 MAX_AGE_SECONDS: Final = 60.0
 """The copy is also renewed without a new marker, because a writer may exit before it writes one."""
+_CLOCK_SKEW_SECONDS: Final = 60.0
+"""How far a sender's clock may lag. A deletion on a cluster takes longer than this."""
 
 
 class State(enum.StrEnum):
@@ -128,6 +130,13 @@ class TenantRecords:
                 f"tenant {tenant} was deleted; an operator can create it again with "
                 f"`kn-lambda tenant set {tenant}`"
             )
+
+    def require_current(self, tenant_id: str, meta: EventMeta) -> None:
+        """Raise TenantDeleted for a queued event of a former tenant with the same ID. Does not block."""
+        created_at = self.get(tenant_id).recreated_at
+        is_comparable = created_at and meta.is_from_broker
+        if is_comparable and meta.time and meta.time.timestamp() < created_at - _CLOCK_SKEW_SECONDS:
+            raise TenantDeleted(f"the event is older than tenant {stages.owner_of(tenant_id)}")
 
     def require_active(self, tenant_id: str, function: FunctionId | None = None) -> None:
         """Raise Suspended unless a tenant, and optionally one of its functions, accepts new work."""

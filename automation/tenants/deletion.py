@@ -32,6 +32,8 @@ LEASE_TIME: Final = datetime.timedelta(seconds=60)
 QUIET_TIME: Final = datetime.timedelta(seconds=90)
 LOCAL_QUIET_TIME: Final = datetime.timedelta(seconds=5)
 """How long after a pod's end its logs, records and dead letters may still be stored."""
+_APPROVAL_INTERVAL: Final = datetime.timedelta(seconds=30)
+"""An approval can take days, and each check makes storage requests."""
 _THREADS: Final = 8
 
 
@@ -47,6 +49,7 @@ class TenantDeletions:
     delete_dead_letters: Callable[[str], Awaitable[None]]
     _active_at: dict[str, datetime.datetime] = field(default_factory=dict, init=False)
     """When each deletion that has erased its data once last found a pod."""
+    _postponed_until: dict[str, datetime.datetime] = field(default_factory=dict, init=False)
 
     async def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Continue each deletion, and return their number. Raises DependencyUnavailable."""
@@ -54,7 +57,9 @@ class TenantDeletions:
         for tenant in tenants:
             if self.deps.tenants.get(tenant).is_gone:
                 self.durable.executions.forget_tenant(tenant)
-        for tenant in tenants:
+        now = self.deps.clock()
+        self._postponed_until = {tenant: at for tenant, at in self._postponed_until.items() if at > now}
+        for tenant in (tenant for tenant in tenants if tenant not in self._postponed_until):
             if should_stop() or not await asyncio.to_thread(self.lease.try_acquire):
                 break
             with Isolated("failed to delete a tenant", kl_third_party=tenant), contextlib.suppress(StackBusy):
@@ -68,6 +73,8 @@ class TenantDeletions:
             return
         if any(stage.functions for stage in found.values()):
             await self._delete_functions(tenant, record, [*found.values()])
+            if any(stage.pending_deletions for stage in found.values()):
+                self._postponed_until[tenant] = deps.clock() + _APPROVAL_INTERVAL
             return
         if record.state == State.DELETING:
             await self._store(tenant, record, replace(record, state=State.ERASING))

@@ -52,11 +52,7 @@ def find_keys(objects: ObjectStore, tenant: str) -> Iterator[list[str]]:
 
     def list_own(folder: str) -> list[str]:
         if folder in _SHARED:
-            return [
-                key
-                for key in objects.keys(folder)
-                if stages.includes(tenant, key.split("/")[_SHARED[folder]])
-            ]
+            return [key for key in objects.keys(folder) if _names_tenant(key, _SHARED[folder], tenant)]
         return [key for prefix in tenant_prefixes(folder, tenant) for key in objects.keys(prefix)]
 
     runs = {key.split("/")[-2] for root in record.ROOTS for key in list_own(root + record.BY_FUNCTION)}
@@ -75,6 +71,11 @@ def find_keys(objects: ObjectStore, tenant: str) -> Iterator[list[str]]:
     ]
     yield secret_changes.find_keys(objects, tenant)
     yield signed_invocations.find_keys(objects, tenant)
+
+
+def _names_tenant(key: str, position: int, tenant: str) -> bool:
+    segments = key.split("/")
+    return abs(position) < len(segments) and stages.includes(tenant, segments[position])
 
 
 def _find_builds(objects: ObjectStore, tenant: str) -> Iterator[list[str]]:

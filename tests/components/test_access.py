@@ -40,8 +40,9 @@ def ecr(actions, places):
 IN_S3 = {
     "service": s3("GetObject", "code/*")
     | s3("GetObject PutObject DeleteObject", "contexts/build-context/* states/*")
-    | s3("GetObject PutObject", "contexts/builds/* contexts/logs/* contexts/provenance/* contexts/runs/*")
-    | s3("DeleteObject", "contexts/builds/own-images/*")
+    | s3("GetObject PutObject DeleteObject", "contexts/builds/* contexts/logs/* contexts/runs/*")
+    | s3("GetObject PutObject DeleteObject", "contexts/provenance/*")
+    | s3("DeleteObject", "code/third-party/*")
     | s3("ListBucket", "code contexts states")
     | s3("GetBucketVersioning", "states"),
     "build": s3("GetObject", "contexts/build-context/*"),

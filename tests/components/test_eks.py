@@ -24,7 +24,7 @@ STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", 
 CORRECTIONS = {
     "platform-observability-rules": "update",  # new alerts
     **{
-        f"platform-observability-{key}-dashboard": "update"
+        f"platform-observability-{key}-dashboard": "create-replacement"  # as for any change of a ConfigMap
         for key in ("overview", "builds", "functions", "dead-letters", "slo", "cost")
     },
     "platform-backing-rabbitmq-policy": "update",  # the ports of its CLI

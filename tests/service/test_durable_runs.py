@@ -104,6 +104,15 @@ async def test_run_log_has_all_its_invocations(caller, refunds, run):
     assert re.findall(r"\?</time><span>(\w+)", page.text) == ["first", "second"]
 
 
+async def test_run_page_shows_the_trace_id(caller):
+    trace_id = "0af7651916cd43dd8448eb211c80319c"
+    attributes = {"source": "shop", "subject": str(REFUNDS), "traceparent": f"00-{trace_id}-{'1' * 16}-01"}
+    event = structured(f"{TYPE_PREFIX}invoke.async", {"payload": {"order": 7}}, **attributes)
+    run = (await caller.post_event(event, "/events")).json()["run_id"]
+    await wait_for_state(caller, run, "waiting")
+    assert trace_id in (await caller.get(f"/console/runs/{run}")).text
+
+
 async def test_cli_sends_callback(kn, caller, run):
     assert re.search(r"durable +1 .* waiting +- +a callback: finance$", (await kn("runs", "ls"))[1], re.M)
     _, output, hint = await kn("runs", "show", run)

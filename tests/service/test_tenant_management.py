@@ -49,12 +49,13 @@ class Platform(RestHarness):
     def api(self):
         return client_of(self)
 
-    async def post(self, kind, name, data, path="/events"):
+    async def post(self, kind, name, data, path="/events", **attributes):
         if kind == JOB_START:
             data = {**vars(FunctionId(*name.split("/"))), "payload": data}
         else:
             kind = TYPE_PREFIX + kind
-        message = structured(kind, data, id=f"t{next(self._event_ids)}", subject=name, source="backend")
+        attributes |= {"id": f"t{next(self._event_ids)}", "subject": name, "source": "backend"}
+        message = structured(kind, data, **attributes)
         return await (self.api if path == "/events" else Client(self.app)).post_event(message, path)
 
     async def request_deployment(self, name, **spec):
@@ -320,8 +321,30 @@ async def test_deleted_id_is_blocked_until_the_stack_grants_it_nothing(world):
     await world.create("acme/app")
 
 
+async def test_later_tenant_gets_neither_held_nor_queued_events(world):
+    await world.create("acme/app")
+    await world.put_tenant(suspended=True)
+    await world.deliver("held")
+    sent_at = world.clock().isoformat()
+    await world.api.delete("/tenants/acme")
+    await world.settle()
+    await world.put_tenant()
+    await world.create("acme/app")
+
+    for kind, data in (("invoke.async", {}), ("command.service.delete", {})):
+        assert (await world.post(kind, "acme/app", data, "/", time=sent_at)).status_code == 202
+    for suspended in (True, False):
+        await world.put_tenant(suspended=suspended)
+        await world.settle()
+    assert world.starts.sent == []
+    await world.post("invoke.async", "acme/app", {}, "/", time=world.clock().isoformat())
+    assert len(world.starts.sent) == 1
+
+
 async def test_deletion_survives_a_kill_after_each_deleted_object(world):
     await world.create("acme-2/app")
+    for folder in ("provenance/", naming.CONTEXTS):  # The S3 console creates such objects.
+        world.objects.put(folder, b"", "")
     others = world.list_keys()
     await world.create("acme..staging/app", jobs={})
     assert (await world.post(JOB_START, "acme..staging/app", {})).is_success
