@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"net"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,7 +24,7 @@ import (
 //	VALIDATION_ERROR  no         422   data does not match the handler's argument, or a number cannot be parsed;
 //	                                   400: the request is not an event
 //	RUNTIME_ERROR     no         422   any other error, a panic, a result that is not JSON
-//	TRANSIENT_ERROR   yes        500   a network failure, or a deadline that the handler set
+//	TRANSIENT_ERROR   yes        500   a network failure, a temporary error of a server, or a deadline that the handler set
 //	SYSTEM_ERROR      yes        500   out of memory, disk space or descriptors; 503: at capacity or shutting down
 //	TIMEOUT_ERROR     yes        504   the handler took longer than TIMEOUT_SECONDS
 //
@@ -31,6 +32,9 @@ import (
 // retries 5xx and sends other statuses straight to the dead-letter sink.
 
 const maxMessageCharacters = 2000
+
+// retriesAll makes every error retryable unless it says otherwise. It keeps its class.
+var retriesAll = os.Getenv("KNATIVE_LAMBDA_RETRY_ERRORS") == "all"
 
 // failure describes a failed invocation. kind is the error_type label in the metrics.
 type failure struct {
@@ -53,13 +57,11 @@ func (p *panicked) Error() string { return fmt.Sprintf("panic: %v", p.value) }
 // ProgramError is a failure of a handler that runs in another process.
 type ProgramError struct {
 	Message, Stack string
-	IsRetryable    bool
+	// IsRetryable is false if the error is not known to be temporary. Its message then decides.
+	IsRetryable bool
 }
 
 func (e *ProgramError) Error() string { return e.Message }
-
-// Retryable reports whether a later attempt may succeed.
-func (e *ProgramError) Retryable() bool { return e.IsRetryable }
 
 // mismatch reports that the event's data does not match the handler's argument type.
 type mismatch struct{ cause error }
@@ -85,7 +87,7 @@ func fromError(err error) *failure {
 			failed.message += "; " + blockedConnectionHint(address)
 		}
 	}
-	if code == "TRANSIENT_ERROR" || code == "SYSTEM_ERROR" {
+	if code == "TRANSIENT_ERROR" || code == "SYSTEM_ERROR" || retriesAll && retryHint == nil {
 		failed.retryable, failed.status = true, 500
 	}
 	var (
@@ -170,15 +172,19 @@ func classify(err error) (code, kind string) {
 		badJSON     *json.SyntaxError
 		errno       syscall.Errno
 		resolver    *net.DNSError
+		programErr  *ProgramError
 	)
 	switch {
+	case errors.As(err, &programErr) && programErr.IsRetryable:
+		return "TRANSIENT_ERROR", "runtime"
 	case errors.As(err, &mismatchErr), errors.As(err, &number), errors.As(err, &badType), errors.As(err, &badJSON):
 		return "VALIDATION_ERROR", "validation"
 	case errors.As(err, &errno) && isExhaustionErrno(errno):
 		return "SYSTEM_ERROR", "other"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return "RUNTIME_ERROR", "permission"
-	case errors.As(err, &errno) && isNetworkErrno(errno), errors.As(err, &resolver), isTimeout(err), isConnectionLost(err):
+	case errors.As(err, &errno) && isNetworkErrno(errno), errors.As(err, &resolver), isTimeout(err), isConnectionLost(err),
+		hasTransientCode(err):
 		return "TRANSIENT_ERROR", "network"
 	}
 	return "RUNTIME_ERROR", "runtime"

@@ -5,7 +5,7 @@
 //   VALIDATION_ERROR  no         422   TypeError, RangeError, SyntaxError, URIError, or named like a validation
 //                                      error; 400: the request is not an event
 //   RUNTIME_ERROR     no         422   anything else that is thrown; a result that cannot be sent
-//   TRANSIENT_ERROR   yes        500   a network failure, or a retryable HTTP status from a server
+//   TRANSIENT_ERROR   yes        500   a network failure, or a temporary error of a server
 //   SYSTEM_ERROR      yes        500   out of memory, disk space or descriptors; 503: at capacity or shutting down
 //   TIMEOUT_ERROR     yes        504   the handler took longer than TIMEOUT_SECONDS
 //
@@ -15,8 +15,11 @@
 
 const { causesOf, isObject, nameOf, stackOf, formatError } = require('./error_texts');
 const { pendingAddress } = require('./pending_connections');
+const { hasTransientCode } = require('./transient_errors');
 
 const MAX_MESSAGE_CHARACTERS = 2000;
+// Whether every error is retryable unless it says otherwise. It keeps its class.
+const RETRIES_ALL = process.env.KNATIVE_LAMBDA_RETRY_ERRORS === 'all';
 
 const VALIDATION = /^(?:TypeError|RangeError|SyntaxError|URIError|.*ValidationError|ZodError)$/;
 const NETWORK =
@@ -24,10 +27,11 @@ const NETWORK =
 // Class names that indicate a network failure, in Node.js or any client library.
 const NETWORK_CLASS_NAME = new RegExp(
   '(?:(?:Connect(?:ion)?|Disconnected|Network|ServerSelection|Socket|Tim(?:eo|edO)ut)' +
-    '(?:Closed|ClosedUnexpectedly|Lost|Refused|Reset)?(?:Error|Exception|Failure)?|AbortError)$',
+    '(?:Closed|ClosedUnexpectedly|Lost|Refused|Reset)?(?:Error|Exception|Failure)?|AbortError|MaxRetriesPerRequestError)$',
 );
 // For errors without a class or a code.
-const CONNECTION_LOST = /^connection (?:terminated|is closed|lost)|^timeout expired$/i;
+const CONNECTION_LOST =
+  /^connection (?:terminated|is closed|lost)|^timeout (?:expired$|exceeded when trying to connect)|encountered a connection error|connection is in closed state/i;
 const TIMEOUT_TEXT = /timed? ?out/i;
 const UNTRUSTED = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/;
 const EXHAUSTED = new Set(['ENOSPC', 'EMFILE', 'ENFILE', 'ENOMEM', 'EDQUOT', 'ERR_WORKER_OUT_OF_MEMORY']);
@@ -51,7 +55,8 @@ function fromError(error) {
   const permanent = code === 'RUNTIME_ERROR' || code === 'VALIDATION_ERROR';
   if (retryHint === true && permanent) code = 'TRANSIENT_ERROR';
   if (retryHint === false && !permanent) code = 'RUNTIME_ERROR';
-  const retryable = code !== 'RUNTIME_ERROR' && code !== 'VALIDATION_ERROR';
+  const isOptedIn = RETRIES_ALL && retryHint === undefined && !(error instanceof ResultNotJson);
+  const retryable = isOptedIn || (code !== 'RUNTIME_ERROR' && code !== 'VALIDATION_ERROR');
   const text = formatError(error);
   const address = kind === 'network' && TIMEOUT_TEXT.test(text) && pendingAddress();
   const hint = address ? `; ${blockedConnectionHint(address)}` : hintForError(error);
@@ -133,17 +138,14 @@ function classify(error) {
   if (causes.some(({ message }) => NO_MEMORY.test(message))) return ['SYSTEM_ERROR', 'memory'];
   if (codes.some((code) => IMPORT.has(code))) return ['RUNTIME_ERROR', 'import'];
   if (codes.some((code) => PERMISSION.has(code))) return ['RUNTIME_ERROR', 'permission'];
-  if (causes.some(isNetworkError) && !codes.some((code) => UNTRUSTED.test(code))) return ['TRANSIENT_ERROR', 'network'];
+  const isTransient = causes.some(isNetworkError) || causes.some(hasTransientCode);
+  if (isTransient && !codes.some((code) => UNTRUSTED.test(code))) return ['TRANSIENT_ERROR', 'network'];
   if (isObject(error) && VALIDATION.test(nameOf(error))) return ['VALIDATION_ERROR', 'validation'];
   return ['RUNTIME_ERROR', 'runtime'];
 }
 
 function isNetworkError(error) {
-  if (NETWORK.test(String(error.code)) || NETWORK_CLASS_NAME.test(nameOf(error)) || CONNECTION_LOST.test(error.message)) return true;
-  // The error is or contains an HTTP response with a retryable status.
-  const response = error.response ?? error;
-  const status = response.status ?? response.statusCode;
-  return Boolean(response.headers) && (status === 408 || status === 429 || status >= 500);
+  return NETWORK.test(String(error.code)) || NETWORK_CLASS_NAME.test(nameOf(error)) || CONNECTION_LOST.test(error.message);
 }
 
 module.exports = {

@@ -3,7 +3,7 @@
   class             retryable  HTTP  when
   VALIDATION_ERROR  no         422   ValueError or TypeError in the handler; 400: not an event
   RUNTIME_ERROR     no         422   any other exception; a result that is not JSON
-  TRANSIENT_ERROR   yes        500   a network failure, or a retryable HTTP status
+  TRANSIENT_ERROR   yes        500   a network failure, or a temporary error of a server
   SYSTEM_ERROR      yes        500   out of memory; 503: at capacity, or shutting down
   TIMEOUT_ERROR     yes        504   the handler took longer than TIMEOUT_SECONDS
 
@@ -14,11 +14,13 @@ retries 5xx and sends other statuses to the dead-letter sink immediately.
 
 import enum
 import errno
+import os
 import re
 import traceback
 from typing import Any, NamedTuple
 
 from .pending_connections import pending_address
+from .transient_errors import has_transient_code
 
 _NETWORK_ERRNOS = frozenset(
     {errno.ECONNREFUSED, errno.ECONNRESET, errno.ECONNABORTED, errno.EPIPE, errno.ETIMEDOUT, errno.EHOSTDOWN}
@@ -34,6 +36,8 @@ _DATABASE_ERRORS = frozenset({"OperationalError", "InterfaceError"})
 """PEP 249 uses these classes for many errors, so lost connections are identified by the message."""
 _CONNECTION_LOST = re.compile(
     r"refused|timed out|unreachable|no route|reset by peer|closed the connection|lost connection|gone away"
+    r"|too many (?:clients|connections)|connection slots|the database system is|terminating connection"
+    r"|connection (?:is|already|has been) (?:closed|lost)|EOF detected|network error"
     r"|(?:can't|could not|failed to) (?:connect|resolve|translate host)",
     re.IGNORECASE,
 )
@@ -50,6 +54,8 @@ _MISSING_FORMAT_1_FIELD = re.compile(
     r"^KeyError: '(?:httpMethod|multiValueHeaders|multiValueQueryStringParameters)'"
 )
 _MISSING_AWS_VARIABLE = re.compile(r"^KeyError: '(?:AWS_LAMBDA_(?:FUNCTION|LOG)_\w+|LAMBDA_TASK_ROOT)'")
+_RETRIES_ALL = os.environ.get("KNATIVE_LAMBDA_RETRY_ERRORS") == "all"
+"""Whether every exception is retryable unless it says otherwise. It keeps its class."""
 MAX_MESSAGE_CHARACTERS = 2000
 MAX_STACK_CHARACTERS = 16_000
 
@@ -102,7 +108,8 @@ def from_exception(error: BaseException) -> Failure:
         code = Code.TRANSIENT
     elif override is False and code not in (Code.RUNTIME, Code.VALIDATION):
         code = Code.RUNTIME
-    retryable = code not in (Code.RUNTIME, Code.VALIDATION)
+    is_opted_in = _RETRIES_ALL and override is None and not isinstance(error, ResultNotJson)
+    retryable = is_opted_in or code not in (Code.RUNTIME, Code.VALIDATION)
     text = _error_message(error)
     if kind == "network" and _TIMEOUT_TEXT.search(text) and (address := pending_address()):
         text += f"; {_blocked_connection_hint(address)}"
@@ -217,7 +224,7 @@ def _classify(error: BaseException, causes: list[BaseException]) -> tuple[Code, 
     is_network_error = (
         errnos & _NETWORK_ERRNOS
         or any(map(_is_network_error, causes))
-        or any(map(_is_retryable_http_error, causes))
+        or any(map(has_transient_code, causes))
     )
     if is_network_error and not any(_AUTH_FAILURE.search(_format_exception(cause)) for cause in causes):
         return Code.TRANSIENT, "network"
@@ -234,16 +241,6 @@ def _is_network_error(error: BaseException) -> bool:
         not names.isdisjoint(_DATABASE_ERRORS)
         and _CONNECTION_LOST.search(_format_exception(error)) is not None
     )
-
-
-def _is_retryable_http_error(error: BaseException) -> bool:
-    """Return whether an exception is, or contains, an HTTP response with a retryable status."""
-    response = _safe_getattr(error, "response")
-    response = error if response is None else response
-    status = _safe_getattr(response, "status_code") or _safe_getattr(response, "status")
-    if not isinstance(status, int) or _safe_getattr(response, "headers") is None:
-        return False
-    return status in (408, 429) or status >= 500
 
 
 def _safe_getattr(error: object, name: str) -> Any:

@@ -29,6 +29,8 @@ const (
 var (
 	// transientGoErrors are the names of Go's error types for network failures and deadlines. Only names cross the API.
 	transientGoErrors = []string{"OpError", "DNSError", "deadlineExceededError", "timeoutError"}
+	// networkFailures are how the message of an error ends if it wraps one of those.
+	networkFailures = []string{": connection refused", ": connection reset by peer", ": i/o timeout"}
 	// genericGoErrors are names that say nothing about an error.
 	genericGoErrors = []string{"errorString", "wrapError", "string"}
 )
@@ -90,7 +92,8 @@ func parseError(body []byte, typeFromHeader string, retriesAll bool) *wrapper.Pr
 	}
 	return &wrapper.ProgramError{
 		Message: message, Stack: formatStack(document.StackTrace),
-		IsRetryable: retriesAll || slices.Contains(transientGoErrors, errorType),
+		IsRetryable: retriesAll || slices.Contains(transientGoErrors, errorType) ||
+			slices.ContainsFunc(networkFailures, func(end string) bool { return strings.HasSuffix(message, end) }),
 	}
 }
 
