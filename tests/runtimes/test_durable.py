@@ -26,6 +26,7 @@ from tests.runtimes.conftest import deliver, npm, only, side_by_side
 from tests.runtimes.parity_cases import CALL, START
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 from tests.servers import serve_in_thread
+from tests.service.otlp import Collector
 from tests.waiting import eventually
 
 BOTH = ["python", "nodejs"]
@@ -264,3 +265,22 @@ def test_invocation_survives_replica_and_instance_shutdown(run):
         running.function.terminate()
         eventually(lambda: running.describe("r1")["Status"], until=lambda status: status != "RUNNING")
         assert (running.describe("r1")["Result"], running.function.lines.count("it ran")) == ('"done"', 1)
+
+
+@only(*BOTH)
+def test_failed_run_is_an_error_in_the_metrics_and_the_span(run, service):
+    code = {
+        "parser.py": "def handler(event, context):\n    return event['output']",
+        "parser.js": "exports.handler = (event) => event.output;",
+    }
+    failed = {"Status": "FAILED", "Error": {"ErrorType": "KeyError", "ErrorMessage": "amount"}}
+    service.status, service.asked = 200, []
+    with contextlib.closing(Collector()) as collector:
+        function = run(code, OTEL_EXPORTER_OTLP_ENDPOINT=collector.endpoint, **service.env)
+        for output in (failed, {"Status": "SUCCEEDED", "Result": "FAILED"}):
+            assert function.send({**RUN, "output": output}).result == output
+        collector.wait_for(8)
+    samples = function.final_samples()
+    assert [samples[f"invocations_total status={status}"] for status in ("success", "error")] == [1, 1]
+    messages = [span.status.message for span in collector.spans.values() if span.name == "receive_cloudevent"]
+    assert sorted(messages) == ["", "KeyError: amount"]

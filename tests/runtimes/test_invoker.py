@@ -186,6 +186,7 @@ def test_crash_suspect_runs_last_until_it_succeeds(run):
     assert pod.deliver({"ender": DIE, "other": {"do": "late", "seconds": 0.5}}) == {"other"}
     assert suspects(pod.before) == ["ender"]
     assert pod.deliver({"ender": NOTHING}) == pod.deliver({"ender": NOTHING}) == {"ender"}
+    assert pod.function.final_samples()["invocations_total status=error"] == 2, "one for each crash"
     assert pod.deliver({"late": NEVER}) == set()
     pod.restart()
     assert suspects(pod.before) == ["ender"], "once"

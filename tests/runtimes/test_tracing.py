@@ -10,7 +10,7 @@ import time
 import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
-from tests.runtimes.conftest import side_by_side
+from tests.runtimes.conftest import npm, only, pypi, side_by_side
 from tests.runtimes.parity_cases import request
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
 from tests.servers import serve_in_thread
@@ -180,3 +180,52 @@ def test_hanging_collector_drops_spans_without_blocking(run):
         server.answering.set()
         assert function.stop() == 0
     assert sum(server.batches) < BATCH + 2300
+
+
+@side_by_side()
+@with_collector
+def test_web_span_has_http_attributes(traced, collector):
+    function = traced("web", HANDLER="web:parser.app")
+    function.request("GET", "/status?404")
+    collector.wait_for(4)
+    expected = {"http.request.method": "GET", "url.path": "/status", "http.response.status_code": 404}
+    assert expected.items() <= values(collector.named("receive_cloudevent").attributes).items()
+
+
+OWN_SPANS = {
+    "parser.py": """
+from opentelemetry.sdk.trace import TracerProvider
+
+def handler(event):
+    parent = TracerProvider().get_tracer("own").start_span("query").parent
+    return parent and f"{parent.trace_id:032x}-{parent.span_id:016x}"
+
+async def later(event):
+    return handler(event)
+""",
+    "parser.js": """
+const provider = new (require('@opentelemetry/sdk-trace-node').NodeTracerProvider)();
+provider.register();
+
+exports.handler = () => {
+  const parent = provider.getTracer('own').startSpan('query').parentSpanContext;
+  return parent ? `${parent.traceId}-${parent.spanId}` : null;
+};
+exports.later = () => new Promise(setImmediate).then(exports.handler);
+""",
+}
+
+
+@pytest.mark.long
+@pytest.mark.downloads
+@pytest.mark.parametrize("handler", ["parser.handler", "parser.later"])
+@only("python", "nodejs")
+def test_own_spans_join_the_trace_of_their_invocation(language, handler, run, functions):
+    packages = (
+        {"PYTHONPATH": pypi(functions, "opentelemetry-sdk==1.37.0")}
+        if language == "python"
+        else {"NODE_PATH": str(npm("@opentelemetry/sdk-trace-node@2.1.0") / "node_modules")}
+    )
+    function = run(OWN_SPANS, HANDLER=handler, MAX_CONCURRENCY="1", **packages)
+    assert function.send({}, traceparent=TRACEPARENT).result == f"{TRACE}-{SPAN}"
+    assert function.send({}).result is None

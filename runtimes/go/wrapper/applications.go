@@ -35,9 +35,7 @@ func (e *eventRefused) Error() string {
 	return fmt.Sprintf("events and invocations are sent to a web application as POST /, which returned %d: %s", e.status, excerpt)
 }
 
-func (e *eventRefused) Retryable() bool {
-	return e.status == http.StatusRequestTimeout || e.status == http.StatusTooManyRequests || e.status >= 500
-}
+func (e *eventRefused) Retryable() bool { return isTransientStatus(e.status) }
 
 // applicationOf returns the handler as an http.Handler, or nil if it is not a web application.
 func applicationOf(handler any) http.Handler {
@@ -86,6 +84,9 @@ func (e *exchange) serve(application http.Handler, c *invocation) (err error) {
 	head := original.WithContext(ctx)
 	head.Body, head.ContentLength = io.NopCloser(bytes.NewReader(e.request.body)), int64(len(e.request.body))
 	e.ctx, head.TransferEncoding = ctx, nil
+	if c.trace.traceparent != "" { // an instrumented application reads its parent from there
+		head.Header.Set("Traceparent", c.trace.traceparent)
+	}
 	defer func() {
 		if head.MultipartForm != nil { // net/http does this only for its own copy of the request
 			_ = head.MultipartForm.RemoveAll()

@@ -196,3 +196,10 @@ func (e *exchange) abort() (status int, begun bool) {
 	}
 	return e.status, e.begun
 }
+
+// isEventStream reports whether the response is open-ended. A stream in response to POST has an end, and can miss it.
+func (e *exchange) isEventStream() bool {
+	e.lock.Lock()
+	defer e.lock.Unlock()
+	return e.begun && e.request.method == http.MethodGet && strings.HasPrefix(strings.ToLower(e.head.Get("Content-Type")), "text/event-stream")
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
+	"sync/atomic"
 	"time"
 )
 
@@ -34,6 +35,8 @@ type invoker struct {
 	freeSlots chan int
 	suspects  *suspects
 	onStuck   func()
+	// closedStreams counts the handlers that still run after the timeout has closed their event stream.
+	closedStreams atomic.Int32
 }
 
 func newInvoker(settings *settings, onStuck func()) *invoker {
@@ -42,7 +45,7 @@ func newInvoker(settings *settings, onStuck func()) *invoker {
 		slots <- slot
 	}
 	suspects := newSuspects(os.TempDir(), settings.maxConcurrency)
-	return &invoker{settings.timeout, slots, suspects, onStuck}
+	return &invoker{timeout: settings.timeout, freeSlots: slots, suspects: suspects, onStuck: onStuck}
 }
 
 // invoke runs the handler and returns the outcome. A queued invocation does not start if its client has disconnected.
@@ -101,12 +104,29 @@ func (i *invoker) invoke(c *invocation, callHandler func() (any, error), request
 		c.exchange.abort() // first, so that the application cannot respond to its cancellation
 	}
 	c.expire()
-	time.AfterFunc(stuckGracePeriod, func() {
-		if len(finished) == 0 {
-			i.onStuck()
-		}
-	})
+	go i.awaitStop(finished, c.exchange != nil && c.exchange.isEventStream())
 	return outcome{failure: timedOut(limit.Seconds(), limitName), duration: time.Since(start)}
+}
+
+// awaitStop calls onStuck unless a handler that has timed out returns. That of a closed event stream may stop only at
+// its next event, so such handlers may hold half of the slots.
+func (i *invoker) awaitStop(finished chan outcome, isEventStream bool) {
+	grace := stuckGracePeriod
+	if isEventStream {
+		grace = i.timeout
+		i.closedStreams.Add(1)
+		defer i.closedStreams.Add(-1)
+	}
+	select {
+	case <-finished:
+		return
+	case <-time.After(grace):
+	}
+	if len(finished) == 0 && (!isEventStream || 2*int(i.closedStreams.Load()) >= cap(i.freeSlots)) {
+		i.onStuck()
+	} else {
+		<-finished
+	}
 }
 
 // abandonedFailure returns a failure if the deadline has passed or the client has disconnected, or nil otherwise.

@@ -134,6 +134,14 @@ func (m *metrics) end(duration time.Duration, failed *failure, traceID string) {
 	m.errors[failed.kind]++
 }
 
+// countCrashes counts the invocations that ended with an earlier process. Their duration is unknown.
+func (m *metrics) countCrashes(count int) {
+	for range count {
+		m.failed.add(0, "")
+		m.errors["runtime"]++
+	}
+}
+
 // countRejection counts a request that was rejected before the handler ran.
 func (m *metrics) countRejection(failed *failure) {
 	m.lock.Lock()

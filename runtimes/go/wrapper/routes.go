@@ -31,6 +31,7 @@ func newApp(settings settings, function function, onStuck func()) *app {
 	a := &app{settings: settings, function: function, log: logger("wrapper")}
 	a.metrics = newMetrics(settings.functionName, settings.functionNamespace)
 	a.invoker = newInvoker(&a.settings, func() { a.handleStuckHandler(onStuck) })
+	a.metrics.countCrashes(len(a.invoker.suspects.known))
 	go watchConnections(a.metrics.hasSlowInvocation)
 	return a
 }

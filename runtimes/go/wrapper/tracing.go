@@ -64,11 +64,11 @@ func (r *recording) record(out outcome) {
 }
 
 // finish queues the spans for export after the reply is built.
-func (r *recording) finish(c *invocation) {
+func (r *recording) finish(c *invocation, more ...attribute) {
 	if r == nil {
 		return
 	}
-	r.responded, r.attributes = time.Now(), spanAttributes(c)
+	r.responded, r.attributes = time.Now(), append(spanAttributes(c), more...)
 	select {
 	case r.tracer.queue <- r:
 	default: // the queue is full
@@ -317,6 +317,15 @@ func spanAttributes(c *invocation) []attribute {
 		stringAttribute("faas.trigger", trigger),
 		stringAttribute("faas.invocation_id", truncateBytes(c.invocationID, maxCharacters)),
 		{"faas.coldstart", map[string]any{"boolValue": c.coldStart}},
+	}
+}
+
+// httpAttributes returns the further attributes of a web request.
+func httpAttributes(web *httpLogFields) []attribute {
+	return []attribute{
+		stringAttribute("http.request.method", truncateBytes(web.Method, maxCharacters)),
+		stringAttribute("url.path", truncateBytes(web.Path, maxCharacters)),
+		{"http.response.status_code", map[string]any{"intValue": strconv.Itoa(web.Status)}},
 	}
 }
 

@@ -76,6 +76,8 @@ func (w webApp) completeRequest(c *invocation, path string, out outcome) (rest *
 	}
 	isBroken := begun && out.failure != nil || !begun && out.failure == nil
 	switch {
+	case c.Err() != nil && c.exchange.isEventStream(): // like a WebSocket, it normally ends at the timeout
+		out.failure = nil
 	case out.failure != nil && !begun:
 		rest = failureResponse(out.failure, c)
 		status = rest.status
@@ -85,9 +87,12 @@ func (w webApp) completeRequest(c *invocation, path string, out outcome) (rest *
 		out.failure = badResponse(fmt.Sprintf("the response has status %d", status))
 	}
 	w.metrics.end(out.duration, out.failure, c.trace.sampledID())
-	w.logOutcome(c, out, &httpLogFields{c.exchange.request.method, path, status})
+	web := &httpLogFields{c.exchange.request.method, path, status}
 	c.recording.record(out)
-	c.recording.finish(c)
+	w.logOutcome(c, out, web)
+	if c.recording != nil {
+		c.recording.finish(c, httpAttributes(web)...)
+	}
 	if isBroken {
 		panic(http.ErrAbortHandler)
 	}

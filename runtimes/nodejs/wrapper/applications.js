@@ -135,6 +135,8 @@ function adaptApplication(name, listener) {
 function serve(listener, { incoming, outgoing, body }, context) {
   const isStream = body && !listener.takesBody;
   if (isStream) Object.setPrototypeOf(incoming, http.IncomingMessage.prototype); // as frameworks expect it
+  const { traceparent } = context.trace;
+  if (traceparent) incoming.headers.traceparent = traceparent; // an instrumented server reads its parent from there
   const returned = listener(incoming, outgoing, context, body);
   if (isStream) { // even after the response, because code may read it later
     if (body.length) incoming.push(body);

@@ -36,4 +36,12 @@ function forwardToControlPlane(context, data) {
   return { status: 200, headers, body: JSON.stringify(invocation) };
 }
 
-module.exports = { DIRECT_INVOCATION_ERROR, forwardToControlPlane };
+/** Return an invocation's outcome for metrics and spans. The SDK returns a failed run as a value. */
+function readRunOutcome(outcome) {
+  const output = outcome.result?.includes('"FAILED"') ? JSON.parse(outcome.result) : null;
+  if (output?.Status !== 'FAILED') return outcome;
+  const message = `${output.Error?.ErrorType ?? 'Error'}: ${output.Error?.ErrorMessage ?? 'the run failed'}`;
+  return { failure: { kind: 'runtime', message }, seconds: outcome.seconds };
+}
+
+module.exports = { DIRECT_INVOCATION_ERROR, forwardToControlPlane, readRunOutcome };

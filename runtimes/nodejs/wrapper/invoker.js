@@ -20,6 +20,8 @@ const BLOCKING_THRESHOLD_MS = 100; // blocking the event loop for this long may 
 const IDLE_TICKS = 5; // ticks without a new request until all are known; each tick accepts one connection
 const GRACE_MS = 500; // how long a handler may run after its timeout before it counts as stuck
 const TIMEOUT_RESPONSE_MS = 5000; // how long the watchdog leaves a timeout response undisturbed
+const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1'); // where every copy of the API registers the SDK
+const TRACE_GETTER = { get: (trace, name) => trace[name], keys: Object.keys };
 
 class Invoker {
   #handler;
@@ -29,6 +31,7 @@ class Invoker {
   #isLegacy;
   #watchdog;
   #suspects = new Suspects();
+  crashedCount = [...this.#suspects.slotsByDigest.values()].flat().length; // invocations that ended with earlier processes
   #running = new Set(); // in start order, which is deadline order unless some have early deadlines
   #earlyDeadlines = 0; // running invocations whose event deadline precedes the function's timeout
   #waiting = new Set();
@@ -132,7 +135,7 @@ class Invoker {
     if (call.hasEarlyDeadline) this.#watchdog.checkNow();
     let value;
     try {
-      value = this.#current.run(call, () => this.#handler.call(call.event, call.context));
+      value = this.#current.run(call, joinTrace, call.context.trace, () => this.#handler.call(call.event, call.context));
     } catch (error) {
       this.#end(call, { failure: failures.fromError(error) });
       return;
@@ -174,7 +177,14 @@ class Invoker {
     this.#watchdog.deadline = now(); // the signal's listeners are the handler's code
     call.context.abort(new DOMException('the invocation timed out', 'TimeoutError'));
     this.#reportDeadline();
-    call.timer = setTimeout(() => this.#running.has(call) && this.#onStuck(), GRACE_MS);
+    call.timer = setTimeout(() => this.#checkStopped(call), call.context.isEventStream ? this.#timeoutMs : GRACE_MS);
+  }
+
+  /** The handler of a closed event stream may stop only at its next event. Such handlers may hold half of the slots. */
+  #checkStopped(call) {
+    if (!this.#running.has(call)) return;
+    const closedCount = [...this.#running].filter(({ context }) => context.isEventStream).length;
+    if (!call.context.isEventStream || 2 * closedCount >= this.#maxConcurrency) this.#onStuck();
   }
 
   /** Handle an interruption by the watchdog. Invocations that are past their deadline will never end. */
@@ -215,6 +225,13 @@ class Invoker {
     }
     this.#watchdog.deadline = first;
   }
+}
+
+/** Run a handler with its span as the parent of the spans of the function's own OpenTelemetry SDK. */
+function joinTrace(trace, run) {
+  const api = globalThis[OPENTELEMETRY];
+  if (!api?.context || !api.propagation) return run();
+  return api.context.with(api.propagation.extract(api.context.active(), trace, TRACE_GETTER), run);
 }
 
 /** Return whether a value is a Response of any fetch library: naming the global class would load all of fetch. */

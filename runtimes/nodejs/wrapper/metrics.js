@@ -77,6 +77,14 @@ class Metrics {
     if (errorType !== undefined) this.error(errorType);
   }
 
+  /** Count the invocations that ended with an earlier process. Their duration is unknown. */
+  countCrashes(count) {
+    for (let index = 0; index < count; index += 1) {
+      this.#durations.error.add(0, '');
+      this.error('runtime');
+    }
+  }
+
   /** Count an error, including that of a request that was rejected before the handler ran. */
   error(errorType) {
     this.#errors.set(errorType, (this.#errors.get(errorType) ?? 0) + 1);

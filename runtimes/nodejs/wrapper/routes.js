@@ -43,6 +43,7 @@ class App {
     this.metrics = new Metrics(settings.functionName, settings.functionNamespace);
     const message = 'a handler timed out and cannot be stopped; exiting so that the instance is replaced';
     this.invoker = new Invoker(handler, settings, () => this.#fail(message));
+    this.metrics.countCrashes(this.invoker.crashedCount);
     const isMixed = settings.handlerEvent === 'mixed' && !handler.isApplication;
     this.#createEvent = isMixed ? require('./mixed_events').createEventFactory(handler.call) : dataOf;
   }
@@ -155,13 +156,14 @@ class App {
     this.invoker.call(this.#createEvent(invocation), context, remainingMs, request.caller, (rawOutcome) => {
       const outcome = enforceSizeLimit(context, rawOutcome);
       this.recorder?.add(request, invocation.data, context, outcome);
-      this.count(context, outcome);
+      this.measure(context, this.#verifier ? durable.readRunOutcome(outcome) : outcome);
       this.#respond(context, outcome, send);
     });
   }
 
-  /** Count the end of an invocation. */
-  count({ trace: { traceId, flags } }, outcome) {
+  /** Record the end of an invocation in the metrics and in its span, so that the two agree. */
+  measure({ recording, trace: { traceId, flags } }, outcome, http) {
+    recording?.record(outcome, http);
     const sampled = traceId && parseInt(flags, 16) & 1 ? traceId : '';
     this.metrics.end(outcome.seconds, outcome.failure?.kind, sampled);
   }
@@ -197,11 +199,11 @@ class App {
 
   #reject(context, failure, send) {
     this.metrics.error(failure.kind);
+    context.recording?.record({ failure, seconds: 0 });
     this.#respond(context, { failure, seconds: 0 }, send);
   }
 
   #respond(context, outcome, send) {
-    context.recording?.record(outcome);
     const recorded = logOutcome(context, outcome);
     const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug');
     context.recording?.finish();

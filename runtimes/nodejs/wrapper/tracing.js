@@ -32,8 +32,13 @@ class Recording {
     this.parsed = performance.now();
   }
 
-  /** Store the invocation's outcome as soon as it is known. */
-  record({ failure, seconds }) {
+  /** Store the invocation's outcome as soon as it is known. `http` describes a web request. */
+  record({ failure, seconds }, http) {
+    if (http) {
+      this.attributes['http.request.method'] = http.method;
+      this.attributes['url.path'] = truncate(http.path);
+      this.attributes['http.response.status_code'] = http.status;
+    }
     this.handled = performance.now();
     if (failure?.status !== 503) this.handlerMs = seconds * 1000; // a 503 only waited for a slot
     if (failure) this.error = { type: failure.kind, message: truncate(failure.message, 2 * MAX_CHARACTERS) };
@@ -237,6 +242,7 @@ function spansOf(recording, clockOrigin) {
 
 function attributesOf(values) {
   const encoded = Object.entries(values).map(([key, value]) => {
+    if (typeof value === 'number') return `{"key":"${key}","value":{"intValue":"${value}"}}`;
     const typed = typeof value === 'boolean' ? `"boolValue":${value}` : `"stringValue":${logs.quoted(value)}`;
     return `{"key":${logs.quoted(key)},"value":{${typed}}}`;
   });

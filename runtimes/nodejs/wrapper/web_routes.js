@@ -15,6 +15,7 @@ const { App, RESERVED_PREFIX, logOutcome, errorResponse } = require('./routes');
 const CLIENT_CLOSED_REQUEST = 499; // logged when the client disconnects before the response, as in nginx
 const SWITCHING_PROTOCOLS = 101;
 const RESPONSE_WRITERS = ['writeHead', 'flushHeaders', 'write', 'end'];
+const EVENT_STREAM = /^content-type: text\/event-stream/im;
 const STRUCTURED = /^application\/cloudevents\+json/i;
 
 /** One web function. */
@@ -58,19 +59,22 @@ function handleWebRequest(app, request, send) {
 /** Count and log a request. After a failure, send an error response, or abort the response if it has started. */
 function completeRequest(app, { method, path, caller: { response, socket } }, context, outcome, send) {
   let status = response.headersSent ? response.statusCode : CLIENT_CLOSED_REQUEST;
-  // Every WebSocket that its client keeps open ends at the timeout.
-  if (status === SWITCHING_PROTOCOLS && outcome.failure?.kind === 'timeout') outcome.failure = undefined;
+  if (outcome.failure?.kind === 'timeout') { // how every WebSocket and event stream ends if its client keeps it open
+    // A stream in response to POST has an end, and can miss it. getHeader lacks the headers that writeHead was given.
+    if (method === 'GET' && EVENT_STREAM.test(response._header)) context.isEventStream = true;
+    if (context.isEventStream || status === SWITCHING_PROTOCOLS) outcome.failure = undefined;
+  }
   const rejection = outcome.failure && !response.headersSent && failureResponse(outcome.failure, context);
   if (rejection) {
     status = rejection.status;
-  } else if (!app.accepting || (outcome.failure && !response.writableEnded)) {
+  } else if (!app.accepting || context.isEventStream || (outcome.failure && !response.writableEnded)) {
     socket?.destroySoon();
   }
   if (status >= 500) outcome.failure ??= failures.badResponse(`the response has status ${status}`);
-  app.count(context, outcome);
-  const recorded = logOutcome(context, outcome, { method, path, status });
+  const http = { method, path, status };
+  app.measure(context, outcome, http);
+  const recorded = logOutcome(context, outcome, http);
   if (rejection) reject(response, rejection, recorded, send);
-  context.recording?.record(outcome);
   context.recording?.finish();
 }
 

@@ -54,6 +54,9 @@ class Application(Handler):
     def __call__(self, data: Any, context: Context) -> Any:
         """Run the application. The result may be awaitable."""
         exchange = data if isinstance(data, Exchange) else Exchange(_request_from_event(data, context))
+        if traceparent := context.trace.traceparent:  # An instrumented framework reads its parent from there.
+            headers = {**exchange.request.headers, "traceparent": traceparent}
+            exchange.request = exchange.request._replace(headers=headers)
 
         def result() -> dict[str, Any] | None:
             if not exchange.ended and not exchange.is_gone():

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     class Recording(Protocol):
         """The spans of an invocation; see `tracing.py`."""
 
-        def record(self, outcome: Outcome) -> None: ...  # noqa: D102
+        def record(self, outcome: Outcome, http: dict[str, Any] | None = None) -> None: ...  # noqa: D102
         def finish(self) -> None: ...  # noqa: D102
 
 
@@ -78,6 +78,8 @@ class Context:
     """The handler's deadline, as a time.monotonic() value. It is set when the handler starts."""
     context_id: str
     """The scheduler's `contextId` if the reply must contain it, otherwise empty."""
+    is_event_stream = False
+    """Whether the timeout has closed an event stream. Its generator stops only at its next event."""
     logger: logging.Logger
     """A logger whose records include the invocation's IDs. All loggers do so while the handler runs."""
     recording: "Recording | None"

@@ -7,6 +7,7 @@ import base64
 import json
 from typing import Any
 
+from .call_failures import Code, Failure, Outcome
 from .context import Context
 from .events import DIRECT_TYPE, INVOKE_PREFIX
 from .http11 import Response
@@ -43,3 +44,13 @@ def forward_to_control_plane(context: Context, data: Any) -> Response | None:
     }
     header_lines = (f"ce-{name}: {quote(value)}" for name, value in headers.items() if value)
     return Response(200, ("Content-Type: application/json", *header_lines), json.dumps(invocation).encode())
+
+
+def read_run_outcome(outcome: Outcome) -> Outcome:
+    """Return an invocation's outcome for metrics and spans. The SDK returns a failed run as a value."""
+    output = json.loads(outcome.result) if outcome.result and '"FAILED"' in outcome.result else None
+    if not (isinstance(output, dict) and output.get("Status") == "FAILED"):
+        return outcome
+    error = output["Error"] if isinstance(output.get("Error"), dict) else {}
+    message = f"{error.get('ErrorType', 'Error')}: {error.get('ErrorMessage', 'the run failed')}"
+    return Outcome(None, Failure(Code.RUNTIME, message, False, 422, "runtime"), outcome.duration_seconds)

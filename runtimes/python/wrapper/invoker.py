@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import call_failures, logs, printed_lines, records
 from .call_failures import Code, Failure, Outcome
-from .context import Context, current
+from .context import Context, Trace, current
 from .crashes import Suspects
 from .handlers import Handler
 from .main_thread import MainThread
@@ -73,6 +73,8 @@ class Invoker:
         self._in_main_thread = max_concurrency == 1
         self._loop = _Loop(self._module_context)
         self._suspects = Suspects()
+        self.crashed_count = sum(map(len, self._suspects.slots_by_digest.values()))
+        """The invocations during which earlier processes of this instance have crashed."""
         self._running: set[_Task] = set()
         """Handlers that are still running, including those that timed out."""
         self._lock = threading.Lock()
@@ -225,6 +227,9 @@ class Invoker:
         if task.context.is_debugged:
             task.due = _NEVER
             return
+        if task.context.is_event_stream and not self._is_clogged(task):
+            task.due = time.monotonic() + self._timeout_seconds
+            return
         if task.late is not None:
             task.due = _NEVER
             action = self._on_stuck
@@ -234,6 +239,12 @@ class Invoker:
             task.late, task.due = threading.Event(), time.monotonic() + GRACE_SECONDS
             action = functools.partial(self._time_out, task, task.late)
         threading.Thread(target=action, name="late", daemon=True).start()
+
+    def _is_clogged(self, stream: "_Task") -> bool:
+        """Return whether a closed event stream has had time to stop, and such streams hold half the slots."""
+        closed_count = sum(task.context.is_event_stream for task in self._running)
+        has_had_time = time.monotonic() >= stream.began + 2 * self._timeout_seconds
+        return has_had_time and 2 * closed_count >= self._max_concurrency
 
     def _time_out(self, task: "_Task", responded: threading.Event) -> None:
         task.cancel()
@@ -285,6 +296,8 @@ class _Task:
         current.set(self.context)
         printed_lines.begin(self.context)
         try:
+            if "opentelemetry.trace" in sys.modules and self.context.trace.traceparent:
+                _join_trace(self.context.trace)
             value = self._handler(self._data, self.context)
             if type(value) is not dict and isinstance(value, Awaitable):
                 value = self._await(value)
@@ -309,6 +322,18 @@ class _Task:
         if self._cancelled:
             self._future.cancel()
         return self._future.result()
+
+
+def _join_trace(trace: Trace) -> None:
+    """Make the handler's span the parent of the spans of the function's own OpenTelemetry SDK.
+
+    Nothing has to be detached, because each invocation runs in its own copy of the context.
+    """
+    with contextlib.suppress(ImportError):  # The function chooses the version.
+        from opentelemetry.context import attach
+        from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+        attach(TraceContextTextMapPropagator().extract(trace._asdict()))
 
 
 class _Loop:

@@ -69,6 +69,12 @@ class Metrics:
         if error_type is not None:
             self.error(error_type)
 
+    def count_crashes(self, count: int) -> None:
+        """Count the invocations that ended with an earlier process. Their duration is unknown."""
+        for _ in range(count):
+            self._durations["error"].add(0.0)
+            self.error("runtime")
+
     def error(self, error_type: str) -> None:
         """Count an error, even if the request never reached the handler."""
         with self._lock:

@@ -68,6 +68,7 @@ class App:
             on_stuck=self._handle_stuck_handler,
             main_thread=main_thread,
         )
+        self.metrics.count_crashes(self.invoker.crashed_count)
 
     def startup(self) -> None:
         """Run a web application's startup. Does nothing for a plain handler. Raises HandlerError."""
@@ -181,11 +182,13 @@ class App:
         outcome = enforce_size_limit(context.event, outcome)
         if self.recorder:
             self.recorder.add(request, call.data, context, outcome)
-        self.record_metrics(context, outcome)
+        self.measure(context, durable.read_run_outcome(outcome) if self._verifier else outcome)
         return self._respond(context, outcome)
 
-    def record_metrics(self, context: Context, outcome: Outcome) -> None:
-        """Record the end of an invocation in the metrics."""
+    def measure(self, context: Context, outcome: Outcome, http: dict[str, Any] | None = None) -> None:
+        """Record the end of an invocation in the metrics and in its span, so that the two agree."""
+        if context.recording:
+            context.recording.record(outcome, http)
         trace = context.trace
         sampled = trace.trace_id if trace.trace_id and int(trace.flags, 16) & 1 else ""
         kind = outcome.failure.kind if outcome.failure else None
@@ -215,17 +218,17 @@ class App:
 
     def _reject(self, context: Context, failure: Failure) -> Response:
         self.metrics.error(failure.kind)
-        return self._respond(context, Outcome(None, failure, 0.0))
+        outcome = Outcome(None, failure, 0.0)
+        if context.recording:
+            context.recording.record(outcome)
+        return self._respond(context, outcome)
 
     def _respond(self, context: Context, outcome: Outcome) -> Response:
-        recording = context.recording
-        if recording:
-            recording.record(outcome)
         log_outcome(context, outcome)
         debug = self._settings.log_level == "debug"
         response = replies.build_reply(context, outcome, memory_used_mb=memory_mb(), debug=debug)
-        if recording:
-            recording.finish()
+        if context.recording:
+            context.recording.finish()
         return response
 
 

@@ -18,6 +18,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import starmap
 from json.encoder import encode_basestring as quoted
+from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from .call_failures import Outcome
@@ -38,7 +39,7 @@ MAX_CHARACTERS = 128
 _INTERNAL, _SERVER, _ERROR = ',"kind":1', 2, 2
 _log = logging.getLogger("wrapper")
 
-Attributes = Mapping[str, str | bool]
+Attributes = Mapping[str, str | int]
 
 
 @dataclass(slots=True)
@@ -61,8 +62,15 @@ class Recording:
     error: tuple[str, str] | None = None
     """The error's type and message."""
 
-    def record(self, outcome: Outcome) -> None:
-        """Record the invocation's outcome as soon as it is known."""
+    def record(self, outcome: Outcome, http: Mapping[str, Any] | None = None) -> None:
+        """Record the invocation's outcome as soon as it is known. `http` describes a web request."""
+        if http:
+            self.attributes = {
+                **self.attributes,
+                "http.request.method": http["method"][:MAX_CHARACTERS],
+                "url.path": http["path"][:MAX_CHARACTERS],
+                "http.response.status_code": http["status"],
+            }
         self.handled, failure = time.time_ns(), outcome.failure
         # After a 503, the duration is the wait for a concurrency slot.
         if failure is None or failure.status != 503:
@@ -290,9 +298,11 @@ def _attributes(values: Attributes) -> str:
     return f"[{','.join(starmap(_format_attribute, values.items()))}]"
 
 
-def _format_attribute(name: str, value: str | bool) -> str:
+def _format_attribute(name: str, value: str | int) -> str:
     if isinstance(value, bool):
         return f'{{"key":"{name}","value":{{"boolValue":{"true" if value else "false"}}}}}'
+    if isinstance(value, int):
+        return f'{{"key":"{name}","value":{{"intValue":"{value:d}"}}}}'
     return f'{{"key":{quoted(name)},"value":{{"stringValue":{quoted(value)}}}}}'
 
 

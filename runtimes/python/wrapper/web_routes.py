@@ -95,6 +95,10 @@ def handle_web_request(app: App, request: Request, connection: Connection) -> Re
 
     def on_late(outcome: Outcome) -> None:
         exchange.abort()
+        # Every WebSocket and every event stream that its client keeps open ends this way.
+        context.is_event_stream = _is_event_stream(exchange)
+        if context.is_event_stream or exchange.status == _SWITCHING_PROTOCOLS:
+            outcome = outcome._replace(failure=None)
         connection.respond_early(_complete(app, context, exchange, outcome))
 
     is_application = isinstance(app.handler, Application)
@@ -112,8 +116,6 @@ def handle_web_request(app: App, request: Request, connection: Connection) -> Re
 
 def _complete(app: App, context: Context, exchange: StreamingExchange, outcome: Outcome) -> Response | None:
     """Count and log a request, and return what remains to be sent. None aborts the response."""
-    if exchange.status == _SWITCHING_PROTOCOLS and outcome.failure and outcome.failure.kind == "timeout":
-        outcome = outcome._replace(failure=None)  # Every WebSocket that its client keeps open ends this way.
     request, failure = exchange.request, outcome.failure
     if failure and not exchange.begun:
         remaining_response: Response | None = (failure_response := _failure_response(failure, context))
@@ -126,12 +128,18 @@ def _complete(app: App, context: Context, exchange: StreamingExchange, outcome: 
     if not failure and status >= 500:
         failure = call_failures.bad_response(f"the response has status {status}")
         outcome = outcome._replace(failure=failure)
-    app.record_metrics(context, outcome)
-    log_outcome(context, outcome, {"method": request.method, "path": request.path, "status": status})
+    http = {"method": request.method, "path": request.path, "status": status}
+    app.measure(context, outcome, http)
+    log_outcome(context, outcome, http)
     if recording := context.recording:
-        recording.record(outcome)
         recording.finish()
     return remaining_response
+
+
+def _is_event_stream(exchange: StreamingExchange) -> bool:
+    """Return whether a response is open-ended. A stream in response to POST has an end, and can miss it."""
+    is_stream = exchange.header("content-type").lower().startswith("text/event-stream")
+    return is_stream and exchange.begun and exchange.request.method == "GET"
 
 
 def _is_event(request: Request) -> bool:
