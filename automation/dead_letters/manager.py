@@ -6,7 +6,7 @@ Each dead letter carries its own replay count and storage time, so no other stor
 import asyncio
 import builtins
 import datetime
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
@@ -14,9 +14,10 @@ from typing import Any, Final, Protocol
 
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import FairSemaphore
+from automation.dead_letters.catch_up import CatchUp
 from automation.dead_letters.causes import SUBSCRIBER_DOWN
 from automation.dead_letters.filters import Query
-from automation.dead_letters.overflow import OverflowPass
+from automation.dead_letters.overflow import OverflowPass, receiver_key
 from automation.dead_letters.stores import (
     DeadLetterQueue,
     QueueSession,
@@ -45,7 +46,7 @@ from kn_common.system import REAL, System
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
 """Maximum total size of the bodies in memory. Further dead letters wait for the next call."""
 _CONCURRENT_REPLAYS: Final = 50
-"""How many replays of overflow wait for their confirmations at a time."""
+"""How many replays wait for their confirmations at a time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,6 +96,8 @@ class ReplayReport:
     """Whether all dead letters were read. If not, more may match."""
     denied: list[dict[str, Any]] = field(default_factory=list)
     """Dead letters whose events the requester may not send."""
+    receivers: Counter[str] = field(default_factory=Counter, compare=False)
+    """The replays by receiver, without those whose failure would go to the poison queue."""
 
     @property
     def is_empty(self) -> bool:
@@ -152,6 +155,7 @@ class DeadLetterManager:
         self._metrics = metrics
         self._failed_ids: set[str] = set()
         """Dead letters whose scheduled replay failed. They are retried after all others."""
+        self._catch_up: CatchUp | None = None
         self._overflow_pass: OverflowPass | None = None
 
     async def status(
@@ -280,9 +284,7 @@ class DeadLetterManager:
             selected, report.complete = await session.scan(select)
             admitted = [*compress(selected, current.limit(self._describe(held.message) for held in selected))]
             self._overflow_pass = current
-            while admitted and not report.stopped:
-                batch, admitted = admitted[:_CONCURRENT_REPLAYS], admitted[_CONCURRENT_REPLAYS:]
-                await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
+            await self._replay_concurrently(session, admitted, admit, report)
         self._failed_ids.update(letter["id"] for letter in report.failed)
         return report
 
@@ -291,17 +293,15 @@ class DeadLetterManager:
 
         One event may have crashed the receiver while it was handling the others. A receiver that was down
         therefore gets one dead letter at a time. A tenant gets at most one batch, and leaves another for the
-        others, so its backlog does not delay their replays.
+        others, so its backlog does not delay their replays. `CatchUp` adds more after a recovery.
         """
         now = self._system.now()
         crashed_receivers: set[str] = set()
         slots = FairSemaphore[None](self._policy.batch, self._system)
-        has_overflow = False
+        has_overflow = has_more = False
+        catch_up = self._catch_up = CatchUp(self._catch_up, MAX_SELECTED_BYTES, now)
 
-        def is_due(stored: DeadLetterInfo) -> bool:
-            has_waited = stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
-            if stored.category != TRANSIENT or not has_waited or stored.id in self._failed_ids:
-                return False
+        def has_turn(stored: DeadLetterInfo) -> bool:
             receiver = stored.attributes.get("knativeerrordest", "")
             if stored.cause != SUBSCRIBER_DOWN or not receiver:
                 return True
@@ -310,13 +310,20 @@ class DeadLetterManager:
             return is_first
 
         def is_selected(stored: DeadLetterInfo) -> bool:
-            nonlocal has_overflow
+            nonlocal has_overflow, has_more
             has_overflow |= stored.is_overflow
-            return not stored.is_overflow and is_due(stored) and slots.acquire(requester(stored.owner))
+            if not self._is_due(stored, now):
+                return False
+            is_in_batch = has_turn(stored) and slots.acquire(requester(stored.owner))
+            has_more |= not is_in_batch
+            return is_in_batch
 
         report = await self._replay(
             DeadLetterQueue.WAITING, self._select(is_selected, slots.capacity), admit, force=False
         )
+        catch_up.replayed = report.receivers
+        if (has_more or not report.complete) and not (report.stopped or report.failed):
+            await self._replay_more(catch_up, now, admit, report)
         self._failed_ids.update(letter["id"] for letter in report.failed)
         if report.is_empty:
             self._failed_ids.clear()
@@ -326,6 +333,32 @@ class DeadLetterManager:
             report.failed += overflow.failed
             report.denied += overflow.denied
         return report
+
+    def _is_due(self, stored: DeadLetterInfo, now: datetime.datetime) -> bool:
+        is_eligible = stored.category == TRANSIENT and not (
+            stored.is_overflow or stored.id in self._failed_ids
+        )
+        return is_eligible and stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
+
+    async def _replay_more(
+        self, catch_up: CatchUp, now: datetime.datetime, admit: Admit, report: ReplayReport
+    ) -> None:
+        def select(message: AmqpMessage) -> Visit:
+            stored = self._describe(message)
+            return Visit.HOLD if catch_up.select(stored, is_due=self._is_due(stored, now)) else Visit.PASS
+
+        async with self._sessions.open(DeadLetterQueue.WAITING) as session:
+            await session.target()  # It selects the queue for the replays.
+            selected, _ = await session.scan(select)
+            admitted = compress(selected, catch_up.limit(self._describe(held.message) for held in selected))
+            await self._replay_concurrently(session, [*admitted], admit, report)
+
+    async def _replay_concurrently(
+        self, session: QueueSession, selected: Sequence[SelectedMessage], admit: Admit, report: ReplayReport
+    ) -> None:
+        while selected and not report.stopped:
+            batch, selected = selected[:_CONCURRENT_REPLAYS], selected[_CONCURRENT_REPLAYS:]
+            await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
 
     async def _replay(
         self,
@@ -375,6 +408,7 @@ class DeadLetterManager:
         else:
             self._metrics.count_replay(stored.category, "success")
             report.replayed.append(ids)
+            report.receivers[receiver_key(stored)] += stored.replays + 1 < self._policy.most_replays
 
     def _backpressure_reason(self, waiting: int, initial_waiting: int, consumers: int) -> str | None:
         """Return why the target cannot accept events now, or None if it is ready."""

@@ -20,7 +20,7 @@ FIRST_WINDOW: Final = 500
 _MAX_WINDOW: Final = 4000
 RENEWAL_AGE: Final = datetime.timedelta(milliseconds=DEAD_LETTERS["message-ttl"] / 2)
 """Older overflow is replayed out of turn. If it returns, it is a new message with a new time to live."""
-_HEADER_BYTES: Final = 2048
+HEADER_BYTES: Final = 2048
 """Approximate memory for the headers of a selected message."""
 
 
@@ -49,7 +49,7 @@ class OverflowPass:
 
     def select(self, stored: DeadLetterInfo) -> bool:
         """Return whether the pass may need a dead letter. No receiver gets more than its share of memory."""
-        key, size = _receiver_key(stored), stored.size_bytes + _HEADER_BYTES
+        key, size = receiver_key(stored), stored.size_bytes + HEADER_BYTES
         receiver, previous = self._receivers[key], self._previous.get(key, _Receiver())
         receiver.returned_count += _event_key(stored) in previous.replayed
         has_turn = receiver.selected_count < 2 * previous.window or self._expires_soon(stored)
@@ -70,7 +70,7 @@ class OverflowPass:
         return [self._admit(stored) for stored in selected]
 
     def _admit(self, stored: DeadLetterInfo) -> bool:
-        receiver = self._receivers[_receiver_key(stored)]
+        receiver = self._receivers[receiver_key(stored)]
         if len(receiver.replayed) >= receiver.window and not self._expires_soon(stored):
             return False
         receiver.replayed.add(_event_key(stored))
@@ -80,7 +80,7 @@ class OverflowPass:
         return stored.age_seconds(self._now) >= RENEWAL_AGE.total_seconds()
 
 
-def _receiver_key(stored: DeadLetterInfo) -> str:
+def receiver_key(stored: DeadLetterInfo) -> str:
     """Return the function. Events that still have to be routed share a receiver with their tenant's."""
     return str(stored.function or stored.owner)
 
