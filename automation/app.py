@@ -74,6 +74,7 @@ from automation.periodic.task_leases import TaskLease
 from automation.policies import event_admission
 from automation.policies.update_policies import select_collaborators
 from automation.provenance.store import ProvenanceQueries
+from automation.runs.callbacks import OutcomeCallbacks
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
 from automation.runs.receiver import RecordReceiver
@@ -220,10 +221,11 @@ class Automation:
             clock,
             system,
         )
+        senders = EventSenders(deps.function_list.find_by_name, system)
         detects_loops = settings.functions.loop_detection
         self.custom_events = CustomEventRouter(
             subscribers=self.subscribers,
-            senders=EventSenders(deps.function_list.find_by_name, system),
+            senders=senders,
             delayed=self.delayed_events,
             broker=deps.broker,
             watcher=self.subscriptions,
@@ -261,7 +263,15 @@ class Automation:
             system=system,
         )
         close_first(self.invoker)
-        close_first(deps.scheduler)
+        self._callbacks = OutcomeCallbacks(
+            scheduler=deps.scheduler,
+            backend=deps.outcome_sink,
+            find_sender=senders.find,
+            get_state=self._invocation_states.get,
+            settings=settings,
+            system=system,
+        )
+        close_first(self._callbacks)
         self._invocations: InvocationHandler = InvocationHandler(
             invoker=self.invoker,
             signed_invocations=SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system),
@@ -370,8 +380,8 @@ class Automation:
         if isinstance(event, Notice):
             if event.meta.dry_run:
                 return replies.planned_notice(event)
-            if event.execution and self.deps.scheduler:
-                await self.deps.scheduler.report(event.execution)
+            if event.outcome:
+                await self._callbacks.report(event, event.outcome)
             return replies.acknowledged(event.kind)
         if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
             self.schedules.record(event.function, str(event.metadata["schedule"]))

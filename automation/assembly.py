@@ -65,7 +65,6 @@ from automation.invocations.custom_events import MAX_CONCURRENT_DELIVERIES
 from automation.invocations.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
 from automation.invocations.local_statistics import InvocationCounter
 from automation.invocations.process_exits import PROCESS_EXIT_POLL_SECONDS
-from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
 from automation.jobs.job_results import RUN_SECONDS, JobRunWatcher
 from automation.metering.records import HOUR, STORE_SECONDS
@@ -149,7 +148,7 @@ def connect(
     from automation.adapters.s3_retention import S3AgingObjects
     from automation.builds import wrappers
 
-    scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
+    dead_letter_url = settings.refused_events_url
     prometheus, broker_uri = settings.functions.prometheus_uri, settings.delivery.broker_uri
     stacks, objects = engine_factory.create(settings), S3AgingObjects(settings)
     services = KubernetesRollouts(settings)
@@ -181,7 +180,8 @@ def connect(
         functions=HttpFunctions(settings),
         broker=event_sinks.create_trigger_sink(settings),
         outbox=event_sinks.create_outbox(settings) if settings.outbox_kinds else None,
-        scheduler=SchedulerCallbacks(scheduler) if scheduler else None,
+        scheduler=event_sinks.scheduler_sink(settings),
+        outcome_sink=event_sinks.create_outcome_sink(settings),
         dead_letters=resources.add(HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES))
         if dead_letter_url
         else None,
@@ -376,6 +376,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         quotas=deps.quotas,
         cursor=deps.task_cursor(RUNS),
         now=clock,
+        broker=deps.broker,
     )
     rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
     replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)

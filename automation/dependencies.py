@@ -30,7 +30,6 @@ from automation.invocations.custom_events import DeadLetterSink
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.invoker import FunctionClient
 from automation.invocations.job_queue import JobCluster
-from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.statistics import StatisticsSource
 from automation.invocations.subscription_watcher import SubscriptionSource
 from automation.jobs.job_runs import JobRuns
@@ -38,7 +37,7 @@ from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import BucketLogStore, CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import AsyncEventSink
+from automation.outbox.sinks import AsyncEventSink, GuardedSink
 from automation.periodic.task_leases import TaskCursor
 from automation.plans.approval_gate_tracker import ApprovalGates
 from automation.plans.pending_plan_index import PendingPlanIndex
@@ -129,7 +128,8 @@ class Dependencies:
     # Optional dependencies.
     outbox: Outbox | None = None
     """None means that no events are sent."""
-    scheduler: SchedulerCallbacks | None = None
+    outcome_sink: GuardedSink | None = None
+    scheduler: GuardedSink | None = None
     dead_letters: DeadLetterSink | None = None
     """Stores events that cannot be delivered to functions."""
     delivery_reports: DeliveryReports | None = None

@@ -269,6 +269,7 @@ def service(
         region=args.storage_region,
         static_keys=bool(args.storage.access_key_id) or args.secrets.holds(STORAGE),
         passphrase_stored=args.secrets.holds(STATE),
+        outcome_key=args.delivery.outcome_callback_key,
         loki_login=args.functions.loki_login,
         telemetry=telemetry.environment(
             service="knative-lambda-builder",
@@ -329,7 +330,8 @@ def _emitted_categories(args: PlatformSettings) -> tuple[str, ...]:
 
 def event_types(args: PlatformSettings) -> tuple[str, ...]:
     """Return the event types for the control plane."""
-    return (*args.delivery.event_types, *(RESPONSES if args.delivery.scheduler_uri else ()))
+    has_callbacks = args.delivery.scheduler_uri or args.delivery.outcome_callback_uri
+    return (*args.delivery.event_types, *(RESPONSES if has_callbacks else ()))
 
 
 def stores_rejected_events(args: PlatformSettings) -> bool:
@@ -343,7 +345,11 @@ def stores_rejected_events(args: PlatformSettings) -> bool:
 def triggers(args: PlatformSettings) -> int:
     """Return the number of the platform's own Triggers."""
     custom_events = 1  # delivers all events that functions can subscribe to
-    own = group_by_trigger(event_types(args), is_shared=args.delivery.eventing_shared_triggers)
+    own = group_by_trigger(
+        event_types(args),
+        is_shared=args.delivery.eventing_shared_triggers,
+        separates_responses=bool(args.delivery.outcome_callback_uri),
+    )
     return len(own) + custom_events + args.gitops.triggers + stores_rejected_events(args)
 
 
@@ -359,6 +365,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
         foreign_events_uri=custom_events_url(args.namespace) if args.capacity else "",
+        separates_responses=bool(args.delivery.outcome_callback_uri),
         keeps_refused=stores_rejected_events(args),
     )
 
@@ -387,6 +394,7 @@ def consumer(
         queue=naming.events_queue(args.environment),
         backlog_bytes=SIZES[args.environment].backlog_bytes,
         tenant_isolation=args.tenants.isolation,
+        has_automatic_replay=bool(args.delivery.dead_letter_replay_seconds),
         is_draining=not args.delivery.over_amqp,
         subscriber_url=args.delivery.subscriber_uri or f"http://{SERVICE}.{args.namespace}.svc.cluster.local",
         event_types=event_types(args),
@@ -461,7 +469,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         scan_database=args.scan.database if args.scan.image else "",
         mesh=args.joined_mesh,
         flux_namespace=args.gitops.namespace if args.gitops.triggers else "",
-        sink_uris=tuple(filter(None, (*sinks, args.identity.issuer))),
+        sink_uris=tuple(filter(None, (*sinks, delivery.outcome_callback_uri, args.identity.issuer))),
         tenant_isolation=args.tenants.isolation,
         consumer=delivery.has_consumer,
         broker=delivery.has_broker,

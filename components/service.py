@@ -14,6 +14,7 @@ from components.manifests.service_environment import (
     ATTESTATION_KEY,
     KEYS,
     LOKI_LOGIN,
+    OUTCOME_KEY,
     PASSPHRASE,
     STATE_SECRET,
     TOKENS,
@@ -27,7 +28,7 @@ from kn_common.variables import to_variables
 
 __all__ = ["Service", "ServiceArgs"]
 
-_RELOADED_SECRETS: Final = ("tokens", "signature-keys")
+_RELOADED_SECRETS: Final = ("tokens", "signature-keys", "outcome-key")
 """The Secrets that the control plane reloads at run time, by role."""
 _MOUNTED: Final = "build.notifi.network/mounted"
 """Annotation of the Deployment, and not of its pods, with the versions of these Secrets."""
@@ -51,6 +52,7 @@ class Service(BaseComponent):
             "tokens": (manifests.TOKENS_SECRET, TOKENS, args.api_tokens),
             "signature-keys": (manifests.KEYS_SECRET, KEYS, args.signature_keys),
             "attestation-key": (manifests.ATTESTATION_SECRET, ATTESTATION_KEY, args.attestation_key),
+            "outcome-key": (manifests.OUTCOME_SECRET, OUTCOME_KEY, args.outcome_key),
             "loki-login": (manifests.LOKI_SECRET, LOKI_LOGIN, args.loki_login),
         }
         secrets = {}

@@ -81,6 +81,16 @@ def service_environment(
     }
 
 
+def write_outcome_key(addresses: Addresses, key: str) -> dict[str, str]:
+    """Write the file that a cluster mounts from a Secret, and return its variable."""
+    if not key:
+        return {}
+    path = Path(addresses.data, "outcome-key")
+    path.touch(mode=0o600)
+    path.write_text(key)
+    return to_variables(ControlPlaneVariables, outcome_key_file=str(path))
+
+
 def interactive_environment(settings: PlatformSettings) -> dict[str, str]:
     """Return the variables for interactive use: copyable commands and a sample approval gate."""
     gate = {

@@ -20,7 +20,7 @@ from local.emulator.addresses import (
     SECRET_KEY,
     Addresses,
 )
-from local.stack_configuration import PROJECT, StackConfiguration
+from local.stack_configuration import OUTCOME_KEY, PROJECT, StackConfiguration
 
 ROOT = Path(__file__).resolve().parent.parent
 PASSPHRASE = "local"  # noqa: S105 - protects nothing: the state of an emulator, on its own disk
@@ -63,6 +63,7 @@ def up(addresses: Addresses, configuration: StackConfiguration, *, lost: bool = 
     from engine import Engine, FileBackend, StackNotFound, StackRef
     from engine.kubernetes import KubernetesProviders
 
+    secrets = {"storageSecretAccessKey": SECRET_KEY, OUTCOME_KEY: configuration.outcome_key}
     providers = KubernetesProviders()
     try:
         engine = Engine(
@@ -81,7 +82,7 @@ def up(addresses: Addresses, configuration: StackConfiguration, *, lost: bool = 
                 stack,
                 _program,
                 config={**configuration.values, **_loopback_config(addresses)},
-                secret_config={f"{PROJECT}:storageSecretAccessKey": SECRET_KEY},
+                secret_config={f"{PROJECT}:{key}": value for key, value in secrets.items() if value},
             )
     finally:
         providers.close()

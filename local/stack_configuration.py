@@ -3,17 +3,21 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import yaml
 
 from components import naming
 from components.settings import KEYS, PlatformSettings, SettingsError
+from components.settings.event_signature_keys import signature_key
+from components.settings.fields import BadLine
 from components.settings.inputs import encode_values
 from local.emulator.addresses import ENVIRONMENT
 
 PROJECT: Final = "knative-lambda"
 FILE = Path(__file__).resolve().parent.parent / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml"
+
+OUTCOME_KEY: Final = "outcomeCallbackKey"
 
 _LOCAL_DEFAULTS: Final = {
     "environment": ENVIRONMENT,
@@ -45,6 +49,8 @@ class StackConfiguration:
     settings: PlatformSettings
     ignored_keys: tuple[str, ...]
     """Keys that are set, but cannot work on the local platform."""
+    outcome_key: str = ""
+    """The one secret that the local stack accepts, in plain text."""
 
     @property
     def builds_shared_code(self) -> bool:
@@ -56,12 +62,21 @@ class StackConfiguration:
 def load(overrides: Mapping[str, str] | None = None) -> StackConfiguration:
     """Read the stack file. `overrides` has keys without the project's prefix. Raises SettingsError."""
     texts = _LOCAL_DEFAULTS | _read_file() | dict(overrides or {})
+    outcome_key = texts.pop(OUTCOME_KEY, "")
+    try:
+        # These settings only ask whether the secret is set. The program gets it as an Output.
+        secrets: dict[str, Any] = {OUTCOME_KEY: outcome_key} if signature_key(outcome_key) else {}
+    except BadLine as error:
+        raise SettingsError([f"{OUTCOME_KEY}: {error}, in plain text"]) from None
     ignored = tuple(key for key, text in texts.items() if _is_ignored(key, text))
     texts = _LOCAL_DEFAULTS | {key: text for key, text in texts.items() if key not in ignored}
     return StackConfiguration(
         values={key if ":" in key else f"{PROJECT}:{key}": text for key, text in texts.items()},
-        settings=PlatformSettings.parse({key: text for key, text in texts.items() if ":" not in key}),
+        settings=PlatformSettings.parse(
+            {key: text for key, text in texts.items() if ":" not in key}, secrets
+        ),
         ignored_keys=ignored,
+        outcome_key=outcome_key,
     )
 
 

@@ -2,6 +2,7 @@
 
 It runs in a Job's pod and reads the event from the CALL variable. The response is sent to the Broker, as for
 any asynchronous invocation. It is also logged as one line, which the platform reads.
+After a retryable failure, only the control plane knows whether the run has ended, so it reports that.
 
 The exit status is 0 if the invocation succeeded, 1 if it failed, and 2 if the function did not respond.
 """
@@ -42,7 +43,7 @@ def main(environ: Mapping[str, str]) -> int:
         return 2
     text = body[:MAX_BODY_BYTES].decode("utf-8", "replace")
     _log.info(RESPONSE_LOG_MESSAGE, extra={"status": status, "body": text, "cut": len(body) > MAX_BODY_BYTES})
-    if (url := environ.get("BROKER_URL", "")) and "ce-type" in headers:
+    if (url := environ.get("BROKER_URL", "")) and "ce-type" in headers and status < 500:
         # The function chose the event, so a rejection is final. Retries would last until the Job's deadline.
         event_sender.deliver(url, Message(_attributes(headers, environ), body), stop, retries_rejected=False)
     return 0 if status < 400 else 1

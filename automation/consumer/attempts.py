@@ -1,13 +1,11 @@
 """Makes one attempt to deliver an event, and publishes the events that result from it."""
 
 import asyncio
-import logging
 from collections.abc import Mapping
-from functools import partial
 from typing import Final
 
 from automation.consumer import messages
-from automation.consumer.function_responses import check_response
+from automation.consumer.function_responses import add_outcome, check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
@@ -17,6 +15,7 @@ from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId
+from automation.events.outcome_events import SUCCESS
 from automation.invocations import routing_decisions
 
 _UNSENDABLE: Final = 400
@@ -25,8 +24,6 @@ _ROUTED: Final = HttpResponse(202, {}, b"")
 _REPLY_ROUTING_SECONDS: Final = 1.0
 """How long a function's slot waits for the subscribers of its reply. Then the reply is published."""
 _REPLY_ROUTING_PAUSE_SECONDS: Final = 10.0
-
-logger = logging.getLogger(__name__)
 
 
 class Attempts:
@@ -60,12 +57,14 @@ class Attempts:
                 response = await check_response(function, response)
             except DependencyUnavailable as error:
                 return HttpResponse(error.status, {}, error.message.encode())
+        if function and SUCCESS in self._config.routes.service_types:
+            response = add_outcome(function, headers, message.body, response, self._replica.system.now())
         reply = messages.reply_message(response.headers, response.body, self._replica.system.now())
         if can_publish and reply:
             if await self._is_unsubscribed(reply):
                 self._replica.metrics.count_dropped()
             else:
-                await self._publish(reply)
+                await self._outbox.publish_reply(reply)
         return response
 
     async def _is_unsubscribed(self, reply: AmqpMessage) -> bool:
@@ -107,9 +106,9 @@ class Attempts:
     async def _start_subscribers(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> None:
         starts = self.subscriptions.start_messages(routable, functions) if functions else []
         if len(starts) == 1:  # `gather` would create a task.
-            await self._publish(starts[0])
+            await self._outbox.publish_reply(starts[0])
         elif starts:
-            await asyncio.gather(*map(self._publish, starts))
+            await asyncio.gather(*map(self._outbox.publish_reply, starts))
 
     async def _request(
         self, destination: Destination, headers: Mapping[str, str], body: bytes
@@ -123,9 +122,3 @@ class Attempts:
             return HttpResponse(
                 _UNSENDABLE, {}, f"cannot encode the event as an HTTP request: {error}".encode()
             )
-
-    async def _publish(self, event: AmqpMessage) -> None:
-        try:
-            await self._outbox.persist(partial(self._outbox.publish, event, self._config.reply_exchange))
-        except ValueError as error:
-            logger.warning("discarded a reply that RabbitMQ cannot store: %s", error)

@@ -12,6 +12,7 @@ from automation.consumer import backoff, messages
 from automation.consumer.attempts import Attempts
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.config import DEAD_LETTERED, DELIVERED
+from automation.consumer.function_responses import forbid_retries, has_handler_failed
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.memory import Memory
@@ -39,6 +40,11 @@ class Target(NamedTuple):
     """The concurrent deliveries of this replica."""
     needs_leader: bool = False
     """Whether the limit is too low to divide among the replicas, so that only the leader delivers."""
+
+    @property
+    def attempts(self) -> int:
+        """The function's own limit, or 0. It does not apply to a delivery to the control plane."""
+        return self.settings.attempts if self.destination.function else 0
 
 
 class Deliveries:
@@ -109,7 +115,11 @@ class Deliveries:
                 self._count(destination, DELIVERED, progress)
                 return
             self.settings.expire(destination.settings_url)
-            if is_retryable_status(response.status) and progress.retries < self._max_retries(destination):
+            if target.attempts == 1:
+                response = forbid_retries(response)
+            if is_retryable_status(response.status) and progress.retries < self._max_retries(
+                target, response
+            ):
                 retries = progress.retries + 1
                 copy = self.copy(message, target, progress._replace(retries=retries))
                 delay = self._config.backoff_seconds(retries)
@@ -137,7 +147,10 @@ class Deliveries:
             await self.outbox.hold_for_dead_letter_queue(self.copy(message, target))
         self._count(destination, DEAD_LETTERED, progress)
 
-    def _max_retries(self, destination: Destination) -> int:
+    def _max_retries(self, target: Target, response: HttpResponse) -> int:
+        destination, attempts = target.destination, target.attempts
+        if attempts and has_handler_failed(response):
+            return min(attempts - 1, self._config.retries)
         is_routed = destination.receiver == SERVICE and destination.route != COMMANDS
         return self._config.routing_retries if is_routed else self._config.retries
 

@@ -1,12 +1,24 @@
-"""Checks a function's response to a delivery, before the event in it goes to the Broker."""
+"""Checks and completes a function's response to a delivery, in both delivery modes."""
 
+import datetime
 import json
+from collections.abc import Mapping
+from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer.http_client import HttpResponse
+from automation.dead_letters.causes import describe_status, is_retryable_status
 from automation.errors import InvalidEvent
+from automation.events import untrusted_json
+from automation.events.field_readers import header_attributes
+from automation.events.http_event import structured_attributes
 from automation.events.model import FunctionId
+from automation.events.outcome_events import InvocationIds, build_response
 from automation.invocations.function_events import check_event, is_event, parsing_cost
+from automation.invocations.gateway_errors import was_function_reached
+
+_MAX_PLAIN_RESULT_BYTES: Final = 64 * 1024
+"""Larger bodies would block the event loop while they are parsed."""
 
 
 async def check_response(function: FunctionId, response: HttpResponse) -> HttpResponse:
@@ -28,6 +40,46 @@ async def check_response(function: FunctionId, response: HttpResponse) -> HttpRe
         else:
             return HttpResponse(status, event.headers | retry_after, event.body)
     return HttpResponse(status, {"content-type": "text/plain", **retry_after}, body)
+
+
+def add_outcome(
+    function: FunctionId,
+    headers: Mapping[str, str],
+    body: bytes,
+    response: HttpResponse,
+    now: datetime.datetime,
+) -> HttpResponse:
+    """Turn the plain success of an image without the runtime wrapper into a response event."""
+    if not response.is_success or is_event(response.headers):
+        return response
+    attributes = header_attributes(headers) if "ce-type" in headers else structured_attributes(body)
+    text = response.body.decode(errors="replace") if len(response.body) <= _MAX_PLAIN_RESULT_BYTES else ""
+    result = {"statusCode": response.status, "body": untrusted_json.loads_or_text(text) if text else None}
+    event = build_response(InvocationIds.read(function, attributes), 200, {"result": result}, now)
+    return HttpResponse(event.status, event.headers, event.body)
+
+
+def has_handler_failed(response: HttpResponse) -> bool:
+    """Return whether a response is a retryable failure of the handler, rather than of the way to it."""
+    status, headers, body = response
+    if status in (502, 503):  # A wrapper responds with 503 only if it has not called the handler.
+        return not is_event(headers) and was_function_reached(status, body)
+    is_unreached = status in (0, 404, 429) or body.startswith(b"activator request timeout")
+    return is_retryable_status(status) and not is_unreached
+
+
+def forbid_retries(response: HttpResponse) -> HttpResponse:
+    """Turn a handler's retryable failure into a permanent one, which is neither retried nor replayed."""
+    if not has_handler_failed(response):
+        return response
+    document = untrusted_json.loads_or_text(response.body[:_MAX_PLAIN_RESULT_BYTES].decode(errors="replace"))
+    error = document.get("error") if is_event(response.headers) and isinstance(document, dict) else None
+    fallback = {
+        "code": "TIMEOUT_ERROR" if response.status == 504 else "RUNTIME_ERROR",
+        "message": describe_status(response.status),
+    }
+    body = json.dumps({"error": error or fallback}).encode()
+    return HttpResponse(422, {"content-type": "application/json"}, body)
 
 
 def _build_rejection(function: FunctionId, error: InvalidEvent) -> HttpResponse:

@@ -31,6 +31,8 @@ class FunctionSettings(NamedTuple):
     """Whether it has its default name, which may otherwise be another function's. None if unknown."""
     has_record: bool | None = None
     """Whether the control plane knows the function. It does not know those that a Pulumi program owns."""
+    attempts: int = 0
+    """`spec.retries.attempts`, or 0 if it is not set."""
     deleted_at: float = 0.0
     """The Unix time at which this replica noticed that a function of this name was deleted."""
 
@@ -84,6 +86,7 @@ class FunctionSettingsCache:
                 durable=bool(fields["durable"]),
                 has_default_name="renamed_to" not in fields,
                 has_record=True,
+                attempts=int(fields.get("attempts", 0)),
             )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):

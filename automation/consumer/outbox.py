@@ -6,9 +6,11 @@ room of senders. If the events queue is full, the internal queue takes the event
 """
 
 import asyncio
+import datetime
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from automation.concurrency import large_payloads
@@ -16,9 +18,10 @@ from automation.consumer import messages
 from automation.consumer.amqp_connection import PublishingBlocked, QueueFull, Unroutable
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.replica import Replica
-from automation.consumer.routes import Destination
+from automation.consumer.routes import FUNCTION, Destination
 from automation.dead_letters.causes import REJECTED
 from automation.dead_letters.model import ROUTE_HEADER, failure_attributes, to_stored_message, with_failure
+from automation.dead_letters.outcomes import build_outcome
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_event import parse_http_event
@@ -79,10 +82,17 @@ class Outbox:
                 # It has no limit, so it has lost its quorum.
                 raise ConnectionError("the internal queue rejected an event") from error
 
+    async def publish_reply(self, event: AmqpMessage) -> None:
+        """Publish an event that results from a delivery, and wait while RabbitMQ is unavailable."""
+        try:
+            await self.persist(partial(self.publish, event, self._replica.config.reply_exchange))
+        except ValueError as error:
+            logger.warning("discarded a reply that RabbitMQ cannot store: %s", error)
+
     async def store_dead_letter(
         self, message: AmqpMessage, destination: Destination, response: HttpResponse, *, retries: int
     ) -> bool:
-        """Store the dead letter of a failed delivery. Return False if the dead-letter queue refuses it."""
+        """Store and report a failed delivery. Return False if the dead-letter queue refuses it."""
         config, now = self._replica.config, self._replica.system.now()
         headers = [*messages.request_headers(message).items()]
         try:
@@ -108,7 +118,17 @@ class Outbox:
             await self._replica.publisher.publish(stored, config.dead_letter_exchange, mandatory=True)
         except (QueueFull, ValueError):
             return False
+        if destination.route == FUNCTION and config.reply_exchange:
+            await self._publish_outcome(stored, now)
         return True
+
+    async def _publish_outcome(self, dead_letter: AmqpMessage, now: datetime.datetime) -> None:
+        config = self._replica.config
+        build = partial(
+            build_outcome, most_replays=config.most_replays, has_automatic_replay=config.has_automatic_replay
+        )
+        if outcome := await self.parse(len(dead_letter.body), build, dead_letter, now):
+            await self.publish_reply(messages.outcome_message(outcome, now))
 
     async def hold_for_dead_letter_queue(self, copy: AmqpMessage) -> None:
         """Publish a failed event once more, so that it is rejected in the events queue.

@@ -41,6 +41,9 @@ OUTDATED: Final = "plan_outdated"
 REFUSED: Final = "refused"
 UNKNOWN: Final = "unknown"
 
+INTERRUPTED: Final = "the connection to the function was lost, as after a crash"
+"""The error message for a gateway's 502."""
+
 _CAUSE_BY_STATUS: Final[Mapping[int, str]] = {
     400: VALIDATION,
     401: DENIED,
@@ -146,3 +149,8 @@ def _cause_in_response(encoded: str) -> str:
 def _find_cause(response: bytes) -> str:
     match = _ERROR.search(response)
     return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""
+
+
+def describe_status(status: int | str) -> str:
+    """Return the error message for a response without one."""
+    return INTERRUPTED if str(status) == "502" else f"the last attempt failed with status {status}"

@@ -63,6 +63,9 @@ class FolderDeadLetterStore:
         except OSError as error:
             raise DeadLetterStoreUnavailable("cannot write to the dead-letter directory") from error
 
+    async def publish(self, event: AmqpMessage) -> None:
+        """See DeadLetterStore. The local Broker publishes the outcomes of its dead letters itself."""
+
     async def depth(self) -> int:
         return len(read_dead_letters(self._settings, DeadLetterQueue.WAITING))
 

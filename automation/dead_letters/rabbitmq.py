@@ -94,6 +94,13 @@ class RabbitmqDeadLetterStore:
                 to_pika_message(message), exchange, message.routing_key, mandatory=True
             )
 
+    async def publish(self, event: AmqpMessage) -> None:
+        async with self._translate_errors("events"):
+            exchange = self._settings.target_exchange
+            await self._connection.publish(
+                to_pika_message(event), exchange, event.routing_key, mandatory=True
+            )
+
     async def depth(self) -> int:
         return await self._message_count(self._settings.queue)
 
@@ -131,14 +138,14 @@ class RabbitmqDeadLetterStore:
         await self._connection.disconnect()
 
     @asynccontextmanager
-    async def _translate_errors(self) -> AsyncIterator[None]:
+    async def _translate_errors(self, queue: str = "dead-letter") -> AsyncIterator[None]:
         """Convert the client's errors. After a connection error, the next call reconnects."""
         try:
             yield
         except PublishError as error:
-            raise DeadLetterStoreUnavailable("no dead-letter queue is bound in RabbitMQ") from error
+            raise DeadLetterStoreUnavailable(f"no {queue} queue is bound in RabbitMQ") from error
         except DeliveryError as error:
-            raise DeadLetterQueueFull("the dead-letter queue in RabbitMQ is full") from error
+            raise DeadLetterQueueFull(f"the {queue} queue in RabbitMQ is full") from error
         except AMQP_ERRORS as error:
             await self._connection.disconnect()
             raise DeadLetterStoreUnavailable("RabbitMQ request failed") from error

@@ -39,6 +39,9 @@ class DeadLetterStore(Protocol):
         Raises DeadLetterQueueFull or DeadLetterStoreUnavailable.
         """
 
+    async def publish(self, event: AmqpMessage) -> None:
+        """Publish an event to the replay target. Raises DependencyUnavailable."""
+
     async def depth(self) -> int:
         """Return the number of waiting dead letters. Raises DeadLetterStoreUnavailable."""
 

@@ -226,7 +226,7 @@ def detail(message: AmqpMessage, info: DeadLetterInfo, now: datetime.datetime) -
         **info.document(now),
         "attributes": dict(info.attributes),
         "content_type": message.content_type,
-        "error_data": _decode_error_data(info.attributes.get("knativeerrordata", "")),
+        "error_data": decode_error_data(info.attributes.get("knativeerrordata", "")),
         "truncated": len(message.body) > len(body),
         **data_fields,
     }
@@ -286,7 +286,7 @@ def _dead_letter_id(attributes: Mapping[str, str], message: AmqpMessage) -> str:
     return hashlib.sha256(seed).hexdigest()[:32]
 
 
-def _decode_error_data(encoded: str) -> str | None:
+def decode_error_data(encoded: str) -> str | None:
     """Return the last receiver's response, which Knative stores in an attribute as base64."""
     try:
         return base64.b64decode(encoded, validate=True).decode(errors="replace") or None

@@ -34,6 +34,7 @@ from automation.functions import revisions
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
 from automation.invocations import messages, responses
+from automation.invocations.chains import Chain
 from automation.invocations.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.invocations.responses import InvocationInterrupted, ResponseWithheld
 from automation.outbox.cloudevents import Message
@@ -127,7 +128,8 @@ class DurableFunctions:
             "metadata": metadata,
             "by": meta.sender.name if meta.sender else "",
         }
-        if invocation.chain and self._settings.functions.loop_detection:  # Otherwise a run ends its chain.
+        keeps_chain = self._settings.functions.loop_detection or Chain.of(invocation.chain).follows_failure
+        if invocation.chain and keeps_chain:  # Otherwise a run ends its chain.
             origin["chain"] = dict(invocation.chain)
         self.open_runs.require_capacity(invocation.function)
         execution = self.executions.start(run, {**self._function_origin(state), **origin})
@@ -340,7 +342,7 @@ class DurableFunctions:
             )
         error = execution.error or {}
         error_fields = {
-            "code": "RUNTIME_ERROR",
+            "code": "TIMEOUT_ERROR" if execution.status == "TIMED_OUT" else "RUNTIME_ERROR",
             "message": f"{error.get('ErrorType') or execution.status}: {error.get('ErrorMessage') or ''}",
             "retryable": False,
         }

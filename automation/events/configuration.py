@@ -10,8 +10,8 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any, Final
 
 from automation.events.scalar_field import find_scalars, scalar
-from automation.events.string_formats import VARIABLE_NAME
-from components.manifests.function_defaults import MAX_KEEP_WARM_SECONDS, MAX_TIMEOUT_SECONDS
+from automation.events.string_formats import VARIABLE_NAME, matching
+from components.manifests.function_defaults import MAX_KEEP_WARM_SECONDS, MAX_TIMEOUT_SECONDS, RETRIES
 from components.manifests.invocation_history import HistorySettings
 
 HANDLER_EVENT: Final = "HANDLER_EVENT"
@@ -228,6 +228,20 @@ class Configuration:
         "The maximum duration of an invocation, in seconds.",
         label="timeout in seconds",
         environment_default="function_timeout_seconds",
+    )
+    retry_attempts: int | None = scalar(
+        "retries.attempts",
+        (1, RETRIES + 1),
+        "How often an asynchronous invocation is attempted before it becomes a dead letter. With 1, an event "
+        "whose handler has failed is neither retried nor replayed automatically. Jobs use `jobs.tries`.",
+        label="number of attempts",
+    )
+    retry_errors: str | None = scalar(
+        "retries.errors",
+        matching("(transient|all)", "transient or all"),
+        "The errors that are retried: `transient` for those that are known to be temporary, or `all` for "
+        "every error that is not marked as permanent.",
+        label="kind of retried errors",
     )
     env: tuple[tuple[str, str], ...] = ()
     """Names and values of environment variables, sorted by name."""

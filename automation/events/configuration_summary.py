@@ -65,6 +65,10 @@ def describe_settings(configuration: ConfigurationJson, own_secret: str = "") ->
         yield "Resources per replica", ", ".join(filter(None, resources))
     if timeout := configuration.get("timeout_seconds"):
         yield "Timeout", f"{timeout} s"
+    if attempts := configuration.get("retry_attempts"):
+        yield "Attempts", str(attempts)
+    if errors := configuration.get("retry_errors"):
+        yield "Retried errors", errors
     if connections := configuration.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := configuration.get("calls"):

@@ -12,7 +12,7 @@ import functools
 import json
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -251,6 +251,7 @@ class ParseContext:
     """Version of the data, see `automation.events.types`."""
     data: Any = None
     """The data as received, for events that carry any JSON."""
+    attributes: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def required_function(self) -> FunctionId:

@@ -37,12 +37,13 @@ _SECTIONS: Final = list_names(
     "",
     *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
     *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),
-    "secrets",
+    *("secrets", "retries"),
 )
 _FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
     **{name: (name,) for name in _SECTIONS if name in ALL_FIELDS},
     "scaling": tuple(name for name, field in SCALARS.items() if field.section == "scaling"),
     "resources": ("cpu_request", "memory_request", "cpu_limit", "memory_limit"),
+    "retries": ("retry_attempts", "retry_errors"),
     "env": ("env", "secrets"),
     "http": ("http", "public"),
     "rollout": ("rollout", "failures"),

@@ -16,7 +16,7 @@ from typing import Any, Final, Self
 from automation.api_types.functions import FunctionIdJson
 from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
 from automation.events.job_limits import JobChanges, JobLimits
-from automation.events.json_text import EMPTY_LIST, JsonText
+from automation.events.json_text import JsonText
 from automation.events.scan_policy import Scan
 from components import naming, stages
 from components.manifests.metadata import TENANT_LABEL
@@ -504,15 +504,21 @@ class FunctionPromote:
 
 
 @dataclass(frozen=True, kw_only=True)
-class SchedulerResult:
-    """Result of a function's run, to report to the scheduler."""
+class Outcome:
+    """How an asynchronous invocation has ended, as its response event says."""
 
-    context_id: str
-    """Scheduler context of the run."""
     succeeded: bool
-    entries: JsonText = EMPTY_LIST
-    """List that the function returned."""
-    error: str = ""
+    tenant: str
+    event_id: str
+    """ID of the event that invoked the function."""
+    result: JsonText
+    code: str
+    error: str
+    will_replay: bool
+    context_id: str
+    """Scheduler context of the run. Empty if the scheduler does not wait for it."""
+    entries: JsonText
+    """The part of the result that the scheduler gets."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -523,8 +529,8 @@ class Notice:
     kind: str
     """`job.start`, `parser.start`, `parser.complete` or `parser.failed`."""
     function: FunctionId | None = None
-    execution: SchedulerResult | None = None
-    """The result to report to the scheduler, from a response event. None if no report is needed."""
+    outcome: Outcome | None = None
+    """What a response event reports. None for other types."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -77,7 +77,7 @@ def parse(
     if not (data is None or isinstance(data, dict) or rule.any_data):
         fields.reject("data", data, "a JSON object")
     version = data_versions.version_of(meta.type, attributes.get("dataschema"), fields)
-    event = rule.build(ParseContext(meta, rule.identify(meta, fields), fields, version, data))
+    event = rule.build(ParseContext(meta, rule.identify(meta, fields), fields, version, data, attributes))
     if problems:
         raise validation_error(problems)
     return event

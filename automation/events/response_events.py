@@ -6,27 +6,25 @@ from typing import Any
 from automation.events import function_ids
 from automation.events.field_readers import ParseContext, Rule
 from automation.events.json_text import EMPTY_LIST, to_json_text
-from automation.events.model import Notice, SchedulerResult
+from automation.events.model import Notice, Outcome
 
 
-def scheduler_result(data: Any, *, succeeded: bool) -> SchedulerResult | None:
-    """Return the outcome of a run from its response event's data, or None without a `contextId`.
-
-    The scheduler waits only for runs with a context ID. The entries are the `eventEntries` of the result's
-    body, or the body itself if it is a list.
-    """
-    response = _as_mapping(data)
-    context_id = response.get("contextId")
-    if not isinstance(context_id, str) or not context_id:
-        return None
+def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
+    """Read a response event. The entries are the result's `eventEntries`, or the result if it is a list."""
+    response = _as_mapping(context.data)
+    context_id, error = response.get("contextId"), _as_mapping(response.get("error"))
     body = _as_mapping(response.get("result")).get("body")
     entries = _as_mapping(body).get("eventEntries", body)
-    message = _as_mapping(response.get("error")).get("message")
-    return SchedulerResult(
-        context_id=context_id,
+    return Outcome(
         succeeded=succeeded,
-        entries=to_json_text(entries) if isinstance(entries, list) else EMPTY_LIST,
-        error="" if succeeded else str(message or "the function failed"),
+        tenant=str(context.attributes.get(function_ids.TENANT_ATTRIBUTE) or ""),
+        event_id=str(context.attributes.get("causationid") or ""),
+        result=to_json_text(body),
+        code=str(error.get("code") or "RUNTIME_ERROR"),
+        error="" if succeeded else str(error.get("message") or "the function failed"),
+        will_replay=response.get("willReplay") is True,
+        context_id=context_id if isinstance(context_id, str) else "",
+        entries=to_json_text(entries) if context_id and isinstance(entries, list) else EMPTY_LIST,
     )
 
 
@@ -38,7 +36,7 @@ def _notice_rule(kind: str, *, succeeded: bool | None = None) -> Rule:
     """Return the rule for a type that is only counted. `succeeded` is set for function responses."""
 
     def build(reading: ParseContext) -> Notice:
-        outcome = None if succeeded is None else scheduler_result(reading.data, succeeded=succeeded)
-        return Notice(meta=reading.meta, kind=kind, function=reading.function, execution=outcome)
+        outcome = None if succeeded is None else _read_outcome(reading, succeeded=succeeded)
+        return Notice(meta=reading.meta, kind=kind, function=reading.function, outcome=outcome)
 
     return Rule(function_ids.if_named, build, any_data=True)

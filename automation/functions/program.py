@@ -25,7 +25,7 @@ from automation.source.protocols import LAMBDA
 from components import naming, stages
 from components.declarations import Program, type_token
 from components.delivery_modes import AMQP
-from components.event_paths import BUILD_RESULTS_PATH
+from components.event_paths import BUILD_RESULTS_PATH, SINGLE_ATTEMPT_QUERY
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, replay_test
 from components.manifests.build_args import BuildArgs, BuildIsolation
@@ -59,6 +59,10 @@ PLACEMENT: Final = "placement"
 """Stack output with the pod fields that `tenantPlacement` sets for the function, as JSON."""
 ROLE_ARN: Final = "role_arn"
 """Stack output with the IAM role that `functionRoles` grants to the function."""
+SCHEDULER: Final = "scheduler"
+"""Stack output of a function whose responses repeat the scheduler's `contextId`."""
+OUTCOME_RELAY: Final = "outcome_relay"
+"""Stack output of a function whose response events the platform creates."""
 TEMPLATE: Final = "template"
 """Stack output with a digest of the Knative Service's revision template."""
 OLD_INSTANCES: Final = "old_instances"
@@ -71,6 +75,8 @@ APPLIED_OUTPUTS: Final = frozenset(
         SCHEDULE_IMAGE,
         PLACEMENT,
         ROLE_ARN,
+        SCHEDULER,
+        OUTCOME_RELAY,
         TEMPLATE,
         OLD_INSTANCES,
     }
@@ -170,6 +176,8 @@ def environment_outputs(state: FunctionState, settings: AutomationSettings) -> d
         SWITCHING_TO: settings.switching_to if state.deployment else "",
         TENANT_ISOLATION: "true" if state.deployment and settings.tenants.isolation else "",
         PLACEMENT: json.dumps(placement) if placement and state.applied else "",
+        SCHEDULER: "true" if state.applied and settings.delivery.scheduler_uri else "",
+        OUTCOME_RELAY: "true" if state.applied and _needs_outcome_relay(state.applied, settings) else "",
         ROLE_ARN: _resolve_role(state, settings) if state.applied else "",
     }
 
@@ -297,7 +305,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         broker=settings.broker_name,
         broker_url=settings.broker_url_of(state.function),
         schedule_url=settings.delivery.broker_uri,
-        delivery_url=settings.delivery_url_of(state.function),
+        delivery_url=_delivery_url(state, deployment, settings),
         handler=handler,
         command=deployment.proxy.command if deployment.proxy else (),
         log_level=settings.function_log_level,
@@ -339,6 +347,20 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         tmp_volume=settings.functions.tmp_volume,
         safe_to_evict=settings.functions.safe_to_evict,
     )
+
+
+def _delivery_url(state: FunctionState, deployment: Deployment, settings: AutomationSettings) -> str:
+    """Return the Trigger's subscriber. A dispatcher cannot tell whether an event has reached the handler."""
+    has_single_attempt = deployment.configuration.retry_attempts == 1
+    needs_relay = has_single_attempt or _needs_outcome_relay(deployment, settings)
+    url = settings.delivery_url_of(state.function, needs_relay=needs_relay)
+    return f"{url}?{SINGLE_ATTEMPT_QUERY}" if url and has_single_attempt else url
+
+
+def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -> bool:
+    """Return whether a callback needs the responses of an image that may not send them as events."""
+    is_wrapper_known = has_wrapper(deployment) and deployment.content_hash
+    return bool(settings.delivery.outcome_callback_uri) and not is_wrapper_known
 
 
 def _traffic_split(state: FunctionState) -> tuple[int, str]:
@@ -411,8 +433,10 @@ def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
 def delivery_settings(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> dict[str, object]:
-    """Return a function's concurrency limit, whether its events start durable runs, and a fallback name."""
+    """Return a function's limits, whether its events start durable runs, and a fallback name."""
+    attempts = deployment.configuration.retry_attempts
     return {
+        **({"attempts": attempts} if attempts else {}),
         **({"renamed_to": state.function.name} if state.function.is_renamed else {}),
         "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
         "durable": state.is_durable and settings.functions.durable_events == SERVICE,

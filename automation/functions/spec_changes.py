@@ -93,6 +93,11 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
         raise InvalidEvent(
             "spec.http: a durable function cannot serve HTTP requests; remove `durable` or `http`"
         )
+    if configuration.retry_attempts or configuration.retry_errors:
+        raise InvalidEvent(
+            "spec.retries: a durable function retries its steps, not its events; remove `retries`, and give "
+            "the steps a retry strategy"
+        )
     protocol, _ = protocols.parse_setting(spec.handler or "")
     if protocol in (protocols.HTTP, protocols.LAMBDA):
         raise InvalidEvent(

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, Self
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
+from automation.events.outcome_events import FAILURE_TYPES, WILL_REPLAY
 
 HOPS: Final = "hops"
 CHAIN: Final = "lambdachain"
@@ -24,6 +25,8 @@ MAX_HOPS: Final = 100
 """Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
 MAX_RECURRENCES: Final = 8
 """How often one function may run in a chain. If it publishes two events each time, it runs 255 times."""
+_AFTER_FAILURE: Final = "failure"
+"""Follows the link of a function that was invoked for the failure of another."""
 _SHORT_HOPS: Final = 3
 """Shorter chains are never inspected, so most events of earlier images keep a plain number in `hops`."""
 
@@ -55,6 +58,11 @@ class Chain(NamedTuple):
         """Whether the control plane must inspect the chain. The consumer extends all others itself."""
         return self.hops >= MAX_HOPS or self.has_lost_links or len(set(self.links)) < len(self.links)
 
+    @property
+    def follows_failure(self) -> bool:
+        """Whether a function in the chain was invoked for the failure of another."""
+        return _AFTER_FAILURE in self.links
+
     def count(self, function: FunctionId, allowed_links: Container[str] = ()) -> int:
         """Return how often a function has run since the chain last passed one that allows loops."""
         recent = takewhile(lambda link: link not in allowed_links, reversed(self.links))
@@ -80,4 +88,17 @@ def extend_chain(function: FunctionId, attributes: Mapping[str, str]) -> dict[st
             f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
             f"{chain.hops} invocations, which may be a loop"
         )
-    return Chain(chain.hops + 1, (*chain.links, link_of(function)), chain.is_in_hops).attributes()
+    marks = (_AFTER_FAILURE,) if attributes["type"] in FAILURE_TYPES else ()
+    return Chain(chain.hops + 1, (*chain.links, link_of(function), *marks), chain.is_in_hops).attributes()
+
+
+def is_secondary_failure(attributes: Mapping[str, str]) -> bool:
+    """Return whether an event says that the handling of a failure has failed, which could repeat forever.
+
+    The event of a dead letter also counts further down the chain. It comes again after each replay, so such a
+    loop would branch.
+    """
+    if attributes["type"] not in FAILURE_TYPES:
+        return False
+    links = Chain.of({name: str(attributes.get(name, "")) for name in CHAIN_ATTRIBUTES}).links
+    return _AFTER_FAILURE in (links if WILL_REPLAY in attributes else links[-1:])

@@ -57,6 +57,8 @@ class EventSenders:
         """Return the function with this source, for an event of a tenant. Raises PlatformError."""
         if source in self._cache:
             return self._cache[source]
+        if not may_name_function(source):
+            return None
         function = await self._threads.run(
             lambda: self._find_by_name(source.removeprefix(PREFIX)), requester(tenant)
         )

@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable
-from automation.events.encoding import to_binary_headers
 from automation.events.model import Invocation, ResponseEvent
-from automation.events.outbox_events import derive_event_id
-from automation.events.types import TYPE_PREFIX
+from automation.events.outcome_events import InvocationIds, build_response
 from automation.functions.state import FunctionState
+from automation.invocations.gateway_errors import was_function_reached
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
@@ -47,21 +46,11 @@ def raise_for_gateway_error(name: str, response: FunctionResponse) -> None:
     """Raise InvocationInterrupted or DependencyUnavailable if the response is from a gateway."""
     if response.status not in _GATEWAY_ERRORS or "ce-type" in response.headers:
         return
-    if _was_reached(response):
+    if was_function_reached(response.status, response.body):
         raise InvocationInterrupted(
             f"the function's response was interrupted: the gateway returned {response.status}"
         )
     raise DependencyUnavailable(f"{name} could not be reached: the gateway returned {response.status}")
-
-
-def _was_reached(response: FunctionResponse) -> bool:
-    """Return whether the request may have reached the function, from the proxy's error text.
-
-    queue-proxy returns 502 with Go's error. Envoy-based gateways return 503 with the reset reason.
-    """
-    if response.status == 502:
-        return b"connection refused" not in response.body
-    return b"connection termination" in response.body or b"remote reset" in response.body
 
 
 def has_no_revision(response: FunctionResponse, state: FunctionState) -> bool:
@@ -163,29 +152,11 @@ def response_event(
     invocation: Invocation, name: str, status: int, data: Mapping[str, Any], now: datetime.datetime
 ) -> ResponseEvent:
     """Return a response event on the function's behalf: success, timeout or error, by its status."""
-    kind = "success" if status < 300 else "timeout" if status == 504 else "error"
-    attributes = {
-        "id": derive_event_id(
-            str(invocation.function), invocation.meta.source, invocation.meta.id, f"{kind} {now.isoformat()}"
-        ),
-        "type": f"{TYPE_PREFIX}response.{kind}",
-        "source": f"io.knative.lambda/{name}",
-        "subject": name,
-        "time": now.isoformat(),
-        "correlationid": invocation.correlation_id,
-        "causationid": invocation.meta.id,
-        **invocation.chain,
-    }
-    ids = {
-        "functionName": name,
-        "invocationId": invocation.invocation_id,
-        "correlationId": invocation.correlation_id,
-    }
-    return ResponseEvent(
-        status=status,
-        headers={"content-type": "application/json", **to_binary_headers(attributes)},
-        body=json.dumps({**ids, **data}, ensure_ascii=False).encode("utf-8", "backslashreplace"),
+    function, meta = invocation.function.with_name(name), invocation.meta
+    ids = InvocationIds(
+        function, meta.source, meta.id, invocation.invocation_id, invocation.correlation_id, invocation.chain
     )
+    return build_response(ids, status, data, now)
 
 
 def _decode_body(body: bytes) -> Any:

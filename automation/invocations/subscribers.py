@@ -16,6 +16,7 @@ from automation.events.model import FunctionId
 from automation.events.parser import is_custom_type
 from automation.events.triggers import matcher, types_of
 from automation.events.types import PING, TYPE_PREFIX
+from automation.invocations.chains import is_secondary_failure
 from automation.invocations.event_sources import default_source, may_name_function, source_aliases
 from components import stages
 from components.manifests.function import START_EVENT
@@ -133,6 +134,8 @@ class Subscribers:
     ) -> list[FunctionId]:
         by_type, event_type = self._by_type, event["type"]
         if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):
+            return []
+        if is_secondary_failure(event):
             return []
         # Another tenant, which a shared source reaches, may have its own function with the sender's name.
         by_tenant = {sender.third_party_id: AliasedEvent(event, source_aliases(sender))} if sender else {}

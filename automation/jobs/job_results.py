@@ -7,17 +7,21 @@ time, so the run's record is authoritative, not the list of Jobs.
 
 import datetime
 import json
+import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
+from automation.events.outcome_events import InvocationIds, build_failure, build_response, is_from_wrapper
 from automation.functions.job_status import has_unreachable_pod, is_over, job_end
 from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster, cost_of, run_queue
 from automation.invocations.responses import MIN_ERROR_STATUS
+from automation.outbox.cloudevents import Message
+from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic.periodic_tasks import Isolated
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.quotas.enforcement import TenantQuotas
@@ -44,6 +48,7 @@ RESULT_TOO_LARGE: Final = (
     "write it to a bucket, and return its location"
 )
 """Takes the place of a result that the Job's log has only in part."""
+_LOG: Final = logging.getLogger(__name__)
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
 
@@ -59,7 +64,9 @@ class JobRunWatcher:
         quotas: TenantQuotas,
         cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
+        broker: EventSink,
     ) -> None:
+        self._broker = broker
         self._cluster = cluster
         self._store = store
         self._find_state = find_state
@@ -119,7 +126,44 @@ class JobRunWatcher:
             kind = FAILURE_RESPONSE if outcome.message else SUCCEEDED
             entry = _entry(job, kind, outcome.at, message=outcome.message, code=outcome.code)
             self._store.add([replace(entry, result=outcome.result, cost_usd=cost_of(job, outcome.at))])
+            if not _is_reported(job, pod, response):
+                self._publish_outcome(job, outcome)
         self._cluster.mark_recorded(job["metadata"]["name"])
+
+    def _publish_outcome(self, job: Json, outcome: "AttemptOutcome") -> None:
+        """Publish a run's response event. While that fails, the Job is not marked, and is processed again."""
+        function = self._find_state(FunctionId.from_labels(job)).function
+        request = _read_event(job)
+        ids, payload = InvocationIds.read(function, request), request["data"]["payload"]
+        context_id = payload.get("contextId") if isinstance(payload, dict) else None
+        context = {"contextId": context_id} if isinstance(context_id, str) else {}
+        ids = ids._replace(invocation_id=job["metadata"]["labels"][job_run.RUN])
+        if outcome.message:
+            error = {"code": outcome.code or "RUNTIME_ERROR", "message": outcome.message}
+            event = build_failure(
+                ids, {**error, "retryable": outcome.may_help}, outcome.at, will_replay=False, **context
+            )
+        else:
+            result = {"statusCode": 200, "body": json.loads(outcome.result or "null")}
+            event = build_response(ids, 200, {**context, "result": result}, outcome.at)
+        headers = dict(event.headers)
+        try:
+            self._broker.send(
+                Message(body=event.body, content_type=headers.pop("content-type"), headers=headers)
+            )
+        except EventRejected as rejection:  # A retry would be rejected too.
+            _LOG.error("the Broker did not accept the result of a Job", extra={"kl_error": str(rejection)})
+
+
+def _is_reported(job: Json, pod: Json | None, response: Json | None) -> bool:
+    """Return whether a Job's pod has published the outcome. It logs the response before it does that."""
+    condition = job_end(job) or {}
+    if pod is None or response is None:
+        return condition.get("type") == "Complete"
+    is_interrupted = "deletionTimestamp" in pod["metadata"] or condition.get("reason") == "DeadlineExceeded"
+    return (
+        is_from_wrapper(response["body"]) and response["status"] < MIN_RETRYABLE_STATUS and not is_interrupted
+    )
 
 
 def _isolated(job: str) -> Isolated:
@@ -147,7 +191,8 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
     if response:
         body = untrusted_json.loads_or_text(response["body"])
         fields = body if isinstance(body, dict) else {}
-        if response["status"] < MIN_ERROR_STATUS:
+        # For the scheduler, a wrapper responds to a permanent error with status 200.
+        if response["status"] < MIN_ERROR_STATUS and not {"contextId", "error"} <= fields.keys():
             if response.get("cut"):
                 return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
             result = fields.get("result", body)
@@ -173,9 +218,13 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
     return AttemptOutcome(at, reason, "RUNTIME_ERROR" if process_exit else "SYSTEM_ERROR", may_help=True)
 
 
-def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code: str = "") -> Entry:
+def _read_event(job: Json) -> Any:
     (caller,) = job["spec"]["template"]["spec"]["containers"]
-    event = json.loads(job_run.event_of(caller))
+    return json.loads(job_run.event_of(caller))
+
+
+def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code: str = "") -> Entry:
+    event = _read_event(job)
     template = job["spec"]["template"]["metadata"]
     return Entry(
         kind=kind,

@@ -56,7 +56,7 @@ def probe_event(system: System = REAL) -> Message:
 
 
 def callback(data: Mapping[str, object]) -> Message:
-    """Return the request of a callback to the scheduler."""
+    """Return the request of a callback."""
     return Message(body=encode(data), content_type="application/json")
 
 

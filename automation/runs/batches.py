@@ -117,6 +117,9 @@ def with_deployment(entry: Entry, state: FunctionState, pod: Mapping[str, Any]) 
     """Complete a parsed entry with what only the function's record says about its pod."""
     revision = revision_of(state, pod)
     deployment = next((candidate for candidate in state.deployments if candidate.number == revision), None)
+    if deployment and entry.kind == FAILED:
+        attempts, errors = deployment.configuration.retry_attempts, deployment.configuration.retry_errors
+        entry = replace(entry, max_attempts=attempts or 0, retries_all=errors == "all")
     return replace(entry, revision=revision, start=unless_started_in_advance(entry.start, deployment))
 
 

@@ -147,6 +147,9 @@ class Entry:
     """Whether its event is known to have failed before. If so, no entry's `more` counts it."""
     is_attempt: bool = False
     """Whether the run continues after this failure. A durable run's end has its own entry."""
+    max_attempts: int = 0
+    retries_all: bool = False
+    """The revision's `spec.retries`, if the entry is a failure."""
 
     @property
     def run_id(self) -> str:
@@ -462,9 +465,9 @@ def _next_retry_at(history: list[Entry], now: datetime.datetime) -> datetime.dat
     resent_at = max((entry.at for entry in history if entry.kind == RESENT), default=history[0].at)
     failed, last = [entry for entry in history if entry.kind == FAILED and entry.at >= resent_at], history[-1]
     is_final = (
-        last.code in ("", *_NON_RETRYABLE_ERRORS)
-        or last.event.type == _SYNC_EVENT_TYPE
-        or len(failed) > RETRIES
+        (last.code in ("", *_NON_RETRYABLE_ERRORS) and not last.retries_all)
+        or last.event.type in ("", _SYNC_EVENT_TYPE)
+        or len(failed) >= (last.max_attempts or RETRIES + 1)
     )
     if last.kind != FAILED or is_final:
         return None

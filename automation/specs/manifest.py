@@ -26,6 +26,7 @@ _NUMERIC_SECTIONS: Final = (
     "build",
     "jobs",
     "durable",
+    "retries",
     "http",
     "history",
     "calls",
@@ -35,7 +36,7 @@ _NUMERIC_SECTIONS: Final = (
     "allowLoop",
     "allow_loop",
 )
-"""Sections of `spec` that contain only numbers and booleans."""
+"""Sections of `spec` that contain only numbers, booleans and keywords."""
 _STRING_SECTIONS: Final = (
     "runtime",
     "resources",
@@ -48,7 +49,7 @@ _STRING_SECTIONS: Final = (
 )
 """Sections of `spec` that contain only strings. Quantities are strings."""
 _IGNORED_SECTIONS: Final = (
-    *("secrets", "emits", "history"),
+    *("secrets", "emits", "history", "retries"),
     *("allowLoop", "allow_loop", "replayTest", "replay_test"),
 )
 """Sections of `spec` that cause only a warning at the top level, where earlier releases ignored them."""

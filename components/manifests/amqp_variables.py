@@ -109,6 +109,8 @@ class DispatcherVariables(ReplayLimit):
     """Maximum size of all backlogs together, as a number of full ones."""
     is_draining: bool = setting(FLAG, False, variable="DRAIN_ONLY")
     """Whether `queue` is left to Knative, so that only events that already wait are delivered."""
+    has_automatic_replay: bool = setting(FLAG, True, variable="AUTOMATIC_REPLAY")
+    """Whether the dead-letter service replays transient dead letters, which outcome events report."""
     retries: int = setting(integer(0, 100), 5, variable="DELIVERY_RETRIES")
     """Maximum number of retries after the first delivery."""
     routing_retries: int = setting(integer(0, 100), 5, variable="ROUTING_RETRIES")

@@ -3,18 +3,16 @@
 import hashlib
 from typing import Any, Final
 
+from components.manifests import function_defaults
 from components.manifests.containers import Compute
-from components.manifests.function import TIMEOUT_MARGIN
-from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
+from components.manifests.function import build_delivery
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import VHOST
 from components.manifests.trigger import IN_BACKGROUND, compute_annotations
 
 BROKER_CLASS: Final = "RabbitMQBroker"
-RETRIES: Final = 5
-"""Retries after the first delivery."""
-RETRY_SECONDS: Final = 1
-"""Delay before the first retry. It doubles with each retry."""
+RETRIES: Final = function_defaults.RETRIES
+RETRY_SECONDS: Final = function_defaults.RETRY_SECONDS
 
 INGRESS: Final = Compute(cpu_requests=50, memory_requests=32, cpu_limits=1000, memory_limits=400)
 """Resources of the Broker's ingress and of its dead letter dispatcher.
@@ -49,14 +47,7 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
             "name": config,
             "namespace": namespace,
         },
-        "delivery": {
-            "retry": RETRIES,
-            "backoffPolicy": "exponential",
-            "backoffDelay": f"PT{RETRY_SECONDS}S",
-            # With a shorter timeout, an event would be delivered again while its function still runs.
-            "timeout": f"PT{MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN}S",
-            "deadLetterSink": dead_letters,
-        },
+        "delivery": {**build_delivery(RETRIES), "deadLetterSink": dead_letters},
     }
     metadata = platform_meta(name, namespace, "broker", annotations)
     return manifest_of("eventing.knative.dev/v1", "Broker", metadata, spec=spec)

@@ -71,6 +71,8 @@ class ControlPlaneVariables:
     """Image with the `monitor` package."""
     attestation_key_file: Path | None = setting(PATH, None, variable="ATTESTATION_KEY_FILE")
     """PEM file of the Ed25519 key that signs build attestations. If None, they are unsigned."""
+    outcome_key_file: Path | None = setting(PATH, None, variable="OUTCOME_KEY_FILE")
+    """File with the key that signs outcome callbacks."""
     loki_login_file: Path | None = setting(PATH, None, variable="LOKI_LOGIN_FILE")
     """File with `user:password` or a bearer token for Loki. If None, requests are anonymous."""
     build_limit: int = setting(integer(0, 10_000), 0, variable="MAX_CONCURRENT_JOBS")

@@ -12,3 +12,7 @@ MAX_KEEP_WARM_SECONDS: Final = 3600
 """Knative rejects a longer period (serving, pkg/apis/autoscaling/annotation_validation.go)."""
 SOURCE_FILE_BYTES: Final = 100 * 1024 * 1024
 SOURCE_TOTAL_BYTES: Final = 256 * 1024 * 1024
+RETRIES: Final = 5
+"""Retries after the first delivery. The consumer has a queue for each, so a function cannot have more."""
+RETRY_SECONDS: Final = 1
+"""Delay before the first retry. It doubles with each retry."""

@@ -50,6 +50,9 @@ class PublicVariables:
     """Name of the variable with the keys of their signatures."""
 
 
+RETRY_ERRORS: Final = "KNATIVE_LAMBDA_RETRY_ERRORS"
+"""The variable with `spec.retries.errors`."""
+
 RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "K_CONFIGURATION",
     "K_REVISION",
@@ -59,6 +62,7 @@ RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "KNATIVE_LAMBDA_RECORDS",
     "KNATIVE_LAMBDA_TRIAL",
     "PORT",
+    RETRY_ERRORS,
 }
 """Names that a specification cannot set, including those of Knative, invocation history and replay tests."""
 

@@ -37,6 +37,8 @@ KEYS_FOLDER: Final = "/etc/knative-lambda/signatures"
 LOGIN_FOLDER: Final = "/etc/knative-lambda/registry"
 ATTESTATION_KEY: Final = "attestation-key"
 ATTESTATION_FOLDER: Final = "/etc/knative-lambda/attestation"
+OUTCOME_KEY: Final = "outcome-key"
+OUTCOME_FOLDER: Final = "/etc/knative-lambda/outcomes"
 LOKI_LOGIN: Final = "loki-login"
 LOKI_FOLDER: Final = "/etc/knative-lambda/loki"
 
@@ -120,6 +122,8 @@ class ServiceArgs:
     """Ed25519 key in PEM format that signs attestations. If None, attestations are unsigned."""
     loki_login: "pulumi.Input[str] | None" = None
     """`user:password` or a bearer token for Loki. None if Loki needs no authentication."""
+    outcome_key: "pulumi.Input[str] | None" = None
+    """Key that signs outcome callbacks."""
     signed_paths: Sequence[str] = ()
     """Paths that require signed events. If empty, the control plane's default applies."""
     source_rate: int | None = None
@@ -182,6 +186,7 @@ def _values(args: ServiceArgs) -> dict[str, Any]:
             context_bucket=args.context_bucket,
             uses_iam=None if args.static_keys else True,
             attestation_key_file=f"{ATTESTATION_FOLDER}/{ATTESTATION_KEY}" if is_attested else "",
+            outcome_key_file=f"{OUTCOME_FOLDER}/{OUTCOME_KEY}" if args.outcome_key is not None else "",
             loki_login_file=f"{LOKI_FOLDER}/{LOKI_LOGIN}" if args.loki_login is not None else "",
         ),
         **args.variables,

@@ -2,14 +2,18 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from components import naming
 from components.delivery_modes import AMQP, DELIVERIES, TRIGGERS
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import PING
 from components.settings import values
-from components.settings.fields import Group, setting
+from components.settings.event_signature_keys import signature_key
+from components.settings.fields import SECRET, Group, setting
+
+if TYPE_CHECKING:
+    import pulumi
 
 EVENT_TYPES: Final = (
     "network.notifi.lambda.build.start",
@@ -39,8 +43,9 @@ EVENT_TYPES: Final = (
 """Event types that the Triggers can deliver to the control plane."""
 
 RESPONSES: Final = tuple(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))
-"""Additional event types when a scheduler waits for the results of functions."""
+"""Additional event types when a scheduler or a backend waits for the results of functions."""
 
+_RESPONSES_TRIGGER: Final = "knative-lambda-responses"
 _INVOCATION_PREFIXES: Final = (
     "network.notifi.lambda.job.",
     "network.notifi.lambda.parser.",
@@ -58,12 +63,19 @@ EVENT_CATEGORIES: Final = (LIFECYCLE, ALERTS, AUDIT, CDEVENTS)
 """Categories of the platform's published events."""
 
 
-def group_by_trigger(event_types: Iterable[str], *, is_shared: bool) -> dict[str, list[str]]:
-    """Return the control plane's event types by the name of the Trigger that delivers them."""
+def group_by_trigger(
+    event_types: Iterable[str], *, is_shared: bool, separates_responses: bool = False
+) -> dict[str, list[str]]:
+    """Return the control plane's event types by the name of the Trigger that delivers them.
+
+    With outcome callbacks, responses need their own. An outage of the receiver would block all schedules.
+    """
     groups: dict[str, list[str]] = {}
     for event_type in event_types:
         if not is_shared:
             name = naming.event_trigger_name(event_type)
+        elif separates_responses and event_type in RESPONSES:
+            name = _RESPONSES_TRIGGER
         elif event_type.startswith(_INVOCATION_PREFIXES):
             name = naming.INVOCATIONS_TRIGGER
         else:
@@ -139,6 +151,18 @@ class DeliverySettings(Group):
     The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes. Without
     `eventingSharedTriggers`, this key creates three more Triggers.
     """
+    outcome_callback_uri: str = setting(values.url, "", variable="OUTCOME_CALLBACK_URL")
+    """URL that receives a signed callback with the outcome of every asynchronous invocation.
+
+    It requires `outcomeCallbackKey`. With Triggers, it creates one more, or three without
+    `eventingSharedTriggers`.
+    """
+    outcome_callback_key: "pulumi.Output[str] | None" = setting(SECRET, None, lines=signature_key)
+    """Key that signs the outcome callbacks: `whsec_` followed by 24 to 64 bytes in base64.
+
+    With one key on each line, a callback has a signature for each. Creates the Secret
+    `knative-lambda-outcome-key`.
+    """
     dead_letter_uri: str = setting(values.url, "")
     """URL that receives events whose retries are exhausted. It needs `eventingDelivery: triggers`.
 
@@ -174,6 +198,11 @@ class DeliverySettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject what the delivery mode cannot do, and what needs RabbitMQ in `local`, which has none."""
+        if self.outcome_callback_uri and self.outcome_callback_key is None:
+            return [
+                "outcomeCallbackUri needs a key that signs its requests; set the secret outcomeCallbackKey "
+                'to "whsec_$(openssl rand -base64 32)"'
+            ]
         if self.dead_letter_uri and not self.has_broker:
             return [
                 f"deadLetterUri is {self.dead_letter_uri!r}, but the consumer stores dead letters only in "

@@ -44,6 +44,8 @@ class Target:
     host: str = LOCALHOST
     """The Host header, by which the runtime tells the platform's requests from public ones."""
     durable: Durable | None = None
+    attempts: int = 1
+    """How often an event is delivered if it fails with a retryable error."""
     schedules: tuple[Schedule, ...] = ()
     is_ready: threading.Event = field(default_factory=threading.Event)
     slots: threading.Semaphore = field(

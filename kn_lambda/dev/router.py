@@ -1,9 +1,10 @@
 """Delivers events and invocations between the functions of `kn-lambda dev`.
 
 It uses the control plane's validation, subscription matching and loop protection. Events wait in memory,
-and each is delivered once.
+and only a function with `spec.retries` gets retries.
 """
 
+import itertools
 import threading
 import time
 import uuid
@@ -20,6 +21,7 @@ from automation.events.tenant_checks import translate_violations
 from automation.invocations.chains import CHAIN_ATTRIBUTES, extend_chain
 from automation.invocations.loops import LoopStopped, check_loops
 from automation.invocations.subscribers import Subscribers, Subscription
+from components.manifests.function_defaults import RETRY_SECONDS
 from kn_lambda.dev.client import TENANT, Reply, Target, is_refused
 from kn_lambda.dev.durable import LocalRuns
 from kn_lambda.terminal.output import Output, sanitize
@@ -31,7 +33,7 @@ _INHERITED_ATTRIBUTES: Final = (
     "traceparent",
     "tracestate",
 )
-_RETRY_SECONDS: Final = 0.1
+_POLL_SECONDS: Final = 0.1
 
 
 class Router:
@@ -92,30 +94,41 @@ class Router:
         )
 
     def _deliver(self, name: str, event: Mapping[str, Any]) -> None:
-        with self.targets[name].slots:
-            try:
-                while not self._try_delivery(name, event):
-                    time.sleep(_RETRY_SECONDS)
-            except RequestRejected as error:
-                self._output.warn(f"{name} did not start a run for {event['type']}: {error}")
-            except OSError:
-                self._output.warn(
-                    f"{name} stopped before it had handled {event['type']}; the event is dropped"
-                )
-
-    def _try_delivery(self, name: str, event: Mapping[str, Any]) -> bool:
-        """Return whether the handler was called or a run has started. The function itself logs a failure."""
         target = self.targets[name]
-        target.is_ready.wait()
-        if target.durable:
-            self.runs.start(name, event)
-            return True
-        try:
-            return self._post(name, event).status != HTTPStatus.SERVICE_UNAVAILABLE
-        except OSError as error:
-            if is_refused(error):
-                return False
-            raise
+        with target.slots:
+            for attempt in itertools.count(1):
+                try:
+                    if self._attempt(name, event) < HTTPStatus.INTERNAL_SERVER_ERROR:
+                        return
+                except RequestRejected as error:
+                    self._output.warn(f"{name} did not start a run for {event['type']}: {error}")
+                    return
+                except OSError:
+                    dropped = "; the event is dropped" if attempt >= target.attempts else ""
+                    self._output.warn(f"{name} stopped before it had handled {event['type']}{dropped}")
+                if attempt >= target.attempts:
+                    return
+                delay = RETRY_SECONDS * 2 ** (attempt - 1)
+                self._output.info(
+                    f"{name} failed attempt {attempt} of {target.attempts}; retrying in {delay} s"
+                )
+                time.sleep(delay)
+
+    def _attempt(self, name: str, event: Mapping[str, Any]) -> int:
+        """Return a status once the handler was called or a run has started. The function logs a failure."""
+        target = self.targets[name]
+        while True:
+            target.is_ready.wait()
+            if target.durable:
+                self.runs.start(name, event)
+                return HTTPStatus.ACCEPTED
+            try:
+                if (status := self._post(name, event).status) != HTTPStatus.SERVICE_UNAVAILABLE:
+                    return status
+            except OSError as error:
+                if not is_refused(error):
+                    raise
+            time.sleep(_POLL_SECONDS)
 
     def _post(self, name: str, event: Mapping[str, Any]) -> Reply:
         reply = self.targets[name].post(event)

@@ -13,13 +13,14 @@ from typing import Any, Final
 from automation.events.configuration import Durable, Public
 from automation.events.field_readers import Fields
 from automation.events.function_spec.aliases import to_wire_names
-from automation.events.function_spec.settings import durable_limits, http_settings
+from automation.events.function_spec.settings import durable_limits, http_settings, read_retries
 from automation.events.schedules import schedules
 from automation.events.triggers import returned_event_types, subscriptions
 from automation.specs.variables import variables_of
 from components import stages
 from components.manifests.function_connections import FUNCTIONS, FUNCTIONS_URL
-from components.manifests.function_variables import DurableVariables, default_aws_variables
+from components.manifests.function_defaults import RETRIES
+from components.manifests.function_variables import RETRY_ERRORS, DurableVariables, default_aws_variables
 from kn_common.ports import LOCALHOST
 from kn_lambda.dev.client import TENANT, Target
 from kn_lambda.dev.debugging import Debugger, stable_work_dir
@@ -75,6 +76,8 @@ class FunctionRunner:
         self.server.router.subscribe(self.name, subscriptions(spec), returned_event_types(spec))
         file_with_sdk = collect_contents(self.folder, resolve_handler(document, self.handler)).durable
         target.durable = (durable_limits(spec) or Durable()) if is_durable(document, file_with_sdk) else None
+        retries = read_retries(spec)
+        target.attempts = retries.get("retry_attempts", RETRIES + 1) if retries else 1
         target.schedules = schedules(spec)
         target.host = _INTERNAL_HOST if self.enforces_auth else LOCALHOST
 
@@ -189,6 +192,8 @@ class FunctionRunner:
         connections = spec.get("connections")
         if isinstance(connections, list) and FUNCTIONS in connections and FUNCTIONS_URL not in os.environ:
             variables[FUNCTIONS_URL] = self.server.functions_url
+        if errors := read_retries(_to_fields(spec)).get("retry_errors"):
+            variables[RETRY_ERRORS] = errors
         if self.debugger:
             variables["TIMEOUT_SECONDS"] = str(_DEBUG_TIMEOUT_SECONDS)
         elif "PYTHONBREAKPOINT" not in os.environ:

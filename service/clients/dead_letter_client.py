@@ -19,7 +19,7 @@ from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterRe
 from automation.adapters.http.failures import describe_response
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
-from automation.dead_letters.causes import SUBSCRIBER_DOWN
+from automation.dead_letters.causes import INTERRUPTED, SUBSCRIBER_DOWN
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.dead_letters.stores import DeadLetterQueue
@@ -180,7 +180,7 @@ class DeadLetterGateway:
 
     async def _name_receiver(self, letter: dict[str, Any]) -> None:
         """Replace the address through which the control plane relays a delivery with the function's own."""
-        if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
+        if relayed := _RELAY_URL.fullmatch((letter.get("error_destination") or "").partition("?")[0]):
             with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
                 function = await self._lookups.resolve(FunctionId(*relayed.groups()))
                 letter["error_destination"] = self._settings.url_of(function.name)
@@ -191,7 +191,10 @@ class DeadLetterGateway:
         The recorded error then comes from a proxy, which saw only a broken connection.
         """
         receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
-        if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and timestamp):
+        is_interrupted = letter.get("cause") == SUBSCRIBER_DOWN or INTERRUPTED in (
+            letter.get("error_data") or ""
+        )
+        if not (is_interrupted and receiver and timestamp):
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
         dead_lettered_at = datetime.datetime.fromisoformat(timestamp)

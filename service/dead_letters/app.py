@@ -6,18 +6,20 @@ import datetime
 import logging
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.consumer.messages import outcome_message
 from automation.dead_letters.causes import REASONS, cause_of, reason_of_failure
 from automation.dead_letters.counts import DeadLetterCounts
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions
 from automation.dead_letters.manager import DeadLetterManager, ReplayReport
 from automation.dead_letters.model import replay_count, to_stored_message
+from automation.dead_letters.outcomes import build_outcome
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
 from automation.dead_letters.rejections import extract_rejected_event
 from automation.dead_letters.stores import (
@@ -111,7 +113,7 @@ def create_app(settings: Settings) -> Starlette:
     manager = DeadLetterManager(sessions, settings.rules, metrics)
 
     async def store(request: Request) -> Response:
-        """Return 202 once the event is stored. A body would be treated as a reply event."""
+        """Return 202 once the event is stored and reported. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             # Parsed in this process, because the container has no memory for a worker process.
             dead_letter = extract_rejected_event(
@@ -122,7 +124,14 @@ def create_app(settings: Settings) -> Starlette:
             message = to_stored_message(
                 dead_letter, retries=settings.retries, most_replays=max_replays, now=now
             )
-            await _put_with_retries(letters, message, settings.patience_seconds)
+            deadline = time.monotonic() + settings.patience_seconds
+            await _send_with_retries(letters.put, message, deadline)
+            # If this fails, the sender repeats the dead letter. In the other order, it could be lost.
+            outcome = build_outcome(
+                message, now, most_replays=max_replays, has_automatic_replay=bool(settings.replay_seconds)
+            )
+            if outcome:
+                await _send_with_retries(letters.publish, outcome_message(outcome, now), deadline)
         if replay_count(dead_letter.attributes) >= max_replays:
             metrics.poison.inc()
         metrics.letters.labels(reason_of_failure(dead_letter.attributes)).inc()
@@ -185,12 +194,14 @@ async def _check_readiness(letters: DeadLetterStore) -> dict[str, str]:
     return {"rabbitmq": "ok"}
 
 
-async def _put_with_retries(letters: DeadLetterStore, message: AmqpMessage, retry_seconds: float) -> None:
-    """Store a dead letter. After `retry_seconds` the error is raised, and the sender redelivers."""
-    deadline, delay = time.monotonic() + retry_seconds, INITIAL_BACKOFF_SECONDS
+async def _send_with_retries(
+    send: Callable[[AmqpMessage], Awaitable[None]], message: AmqpMessage, deadline: float
+) -> None:
+    """Send a message to RabbitMQ. At the deadline the error is raised, and the sender redelivers."""
+    delay = INITIAL_BACKOFF_SECONDS
     while True:
         try:
-            return await letters.put(message)
+            return await send(message)
         except (DeadLetterQueueFull, DeadLetterStoreUnavailable):
             if time.monotonic() + delay > deadline:
                 raise

@@ -1,10 +1,14 @@
-"""The endpoint through which a function's Trigger delivers events when tenants are isolated.
+"""The endpoint through which a function's Trigger delivers events if the platform must see the responses.
 
 A Trigger's dispatcher publishes any event that its subscriber returns. The subscriber is therefore the
 control plane, which forwards the event to the function and checks the response. It relays the function's
 status, so that the dispatcher retries and dead-letters events as if it had called the function itself.
+
+That is needed for isolated tenants and stages, for a function with a single attempt, and for the outcome
+callbacks of an image without the runtime wrapper.
 """
 
+import datetime
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -12,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.concurrency.requesters import act_as, requester
-from automation.consumer.function_responses import check_response
+from automation.consumer.function_responses import add_outcome, check_response, forbid_retries
 from automation.consumer.http_client import HttpClient
 from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
@@ -20,7 +24,7 @@ from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.invocations.function_lookups import FunctionLookups
 from automation.settings import AutomationSettings
-from components.event_paths import FUNCTION_DELIVERY_PATH
+from components.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
 from components.manifests.function import TIMEOUT_MARGIN
 from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
 from service.dependencies import ServiceDependencies
@@ -80,10 +84,12 @@ class DeliveryEndpoint:
             body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
             seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
-            response = await check_response(
-                function,
-                await self._http.request("POST", url, headers, body, seconds, function.owner),
-            )
+            response = await self._http.request("POST", url, headers, body, seconds, function.owner)
+            if request.url.query == SINGLE_ATTEMPT_QUERY:
+                response = forbid_retries(response)
+            response = await check_response(function, response)
+            if self._settings.delivery.outcome_callback_uri:
+                response = add_outcome(function, headers, body, response, datetime.datetime.now(datetime.UTC))
             if not response.is_success:
                 await self._rejected.store(request, body, response.status, url, response.body)
         request.scope["relayed"] = True

@@ -26,10 +26,11 @@ from automation.dead_letters.causes import is_retryable_status
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.sinks import EventRejected
+from components.event_paths import START_EVENTS_PATH
 from service.observability.logs import fields
 from service.route_policy import BROKER_ONLY
 
-_DESTINATION: Final = "http://knative-lambda-builder/"
+_DESTINATION: Final = "http://knative-lambda-builder"
 """The `knativeerrordest` of these dead letters.
 
 It names this Service, regardless of the address that the Trigger uses.
@@ -65,7 +66,9 @@ class RejectedEvents:
                 "error": "; ".join((error.message, *error.details)),
             }
             reason = json.dumps(error_fields, ensure_ascii=False).encode()
-            await self.store(request, body, error.status, _DESTINATION, reason)
+            # Only on this path does a rejected start event mean that its invocation has failed.
+            path = START_EVENTS_PATH if request.url.path == START_EVENTS_PATH else "/"
+            await self.store(request, body, error.status, _DESTINATION + path, reason)
             raise
 
     async def store(self, request: Request, body: bytes, status: int, receiver: str, response: bytes) -> None:

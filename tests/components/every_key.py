@@ -126,6 +126,7 @@ TABLE = {
     "operators": ((), ""),
     "operatorsMirror": ("", "https://mirror.test/releases"),
     "operatorsRequestsMillicores": (None, "50"),
+    "outcomeCallbackUri": ("", ""),
     "parserStartReply": (True, "false"),
     "knativeManaged": (True, "true"),
     "knativeUntaggedRegistries": ((), "registry.test:5000"),

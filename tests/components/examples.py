@@ -129,6 +129,8 @@ SHARED = [
         "functionLokiLogin": "me:very-secret",
         "functionLokiUri": "http://loki.test",
         "notifiNamespace": "alerts",
+        "outcomeCallbackKey": "whsec_" + "B" * 32,
+        "outcomeCallbackUri": "http://backend.shop.svc:9000/outcomes",
         "quotaPods": "7",
         "registryAddress": "ghcr.io",
         "registryInsecure": "true",

@@ -117,6 +117,7 @@ def test_service_ports_with_and_without_tls():
         ("tokens", "knative-lambda-api-tokens", "http.api_tokens_file"),
         ("signature-keys", "knative-lambda-signature-keys", "http.signatures.keys_file"),
         ("attestation-key", "knative-lambda-attestation-key", "automation.attestation_key_file"),
+        ("outcome-key", "knative-lambda-outcome-key", "automation.outcome_key_file"),
         ("loki-login", "knative-lambda-loki", "automation.loki_login_file"),
     ],
 )

@@ -67,6 +67,21 @@ def test_shared_triggers_keep_their_filters_when_other_keys_change():
     assert {"type": PING, **SCHEDULE_EXTENSION} in first[naming.INVOCATIONS_TRIGGER]
 
 
+def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
+    keys = {"outcomeCallbackUri": "http://backend.shop.svc:9000", "outcomeCallbackKey": "whsec_" + "B" * 32}
+    declared = environment(**NEW_STACK | keys)
+
+    responses = {"knative-lambda-responses": [{"type": name} for name in RESPONSES]}
+    assert list_filters(declared) == list_filters(environment(**NEW_STACK)) | responses
+    policies = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("NetworkPolicy").values()}
+    shop = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}}
+    assert {"to": [shop], "ports": [{"protocol": "TCP", "port": 9000}]} in policies["knative-lambda-service"][
+        "egress"
+    ]
+    with pytest.raises(SettingsError, match="set the secret outcomeCallbackKey"):
+        parse(outcomeCallbackUri=keys["outcomeCallbackUri"])
+
+
 def test_control_plane_knows_that_triggers_are_shared():
     container = environment(**NEW_STACK).pod("service")["containers"][0]
 

@@ -255,3 +255,18 @@ def test_serves_websockets(start_dev):
     url = urlsplit(dev.expect(AVAILABLE))
     with open_websocket(("127.0.0.1", url.port), "/chat") as client:
         assert client.recv() == "/chat"
+
+
+@pytest.mark.long
+def test_events_are_retried_as_the_function_chooses(start_dev):
+    dev = start_dev(
+        {
+            "shop/function.yaml": "spec: {http: {}}",
+            "shop/parser.py": "from kn_lambda import emit\ndef handler(request):\n    emit('order.paid', {})",
+            "mail/function.yaml": "spec: {on: [order.paid], retries: {attempts: 3, errors: all}}",
+            "mail/parser.py": "left = [1, 0, 0]\ndef handler(order):\n    print('sent', 1 // left.pop())",
+        }
+    )
+    post(dev.url("shop"))
+    dev.expect("mail failed attempt 2 of 3; retrying in 2 s")
+    dev.expect("sent 1")

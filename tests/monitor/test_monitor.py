@@ -301,7 +301,7 @@ def test_scan_without_result_reports_reason(step, message, world):
     assert (data["status"], data["scan"]["message"].endswith(message)) == ("success", True)
 
 
-@cases((200, 0), (400, 1), (500, 1))
+@cases((200, 0), (400, 1))
 def test_caller_publishes_and_logs_response(status, code, world, capsys):
     event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t", "data": "ü"}
     with TinyServer() as function:
@@ -319,6 +319,13 @@ def test_caller_publishes_and_logs_response(status, code, world, capsys):
         status,
     ]
     assert caller.main(variables) == 2, "the function is gone"
+
+
+def test_caller_leaves_a_retryable_failure_to_the_control_plane(world):
+    with TinyServer() as function:
+        function.handler = lambda _: Response(500, {}, {"ce-type": "answer"})
+        call = {"CALL": "{}", "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
+        assert (caller.main(world.variables | call), len(world.broker.requests)) == (1, 0)
 
 
 @cases((0, False), (1, True))

@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import os
+import subprocess
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -11,9 +13,12 @@ import httpx
 import pytest
 
 from components.manifests import consumer, rabbitmq_topology
+from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.dead_letters import rejected_events_trigger
-from components.settings.delivery import DeliverySettings
+from components.settings.delivery import RESPONSES, DeliverySettings
 from kn_common.ports import reserve_port
+from kn_common.variables import to_variables
+from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.client import SERVICES, TRIGGERS, Client
 from local.emulator.addresses import NAMESPACE
@@ -21,8 +26,10 @@ from local.processes import Session
 from tests.rabbitmq.conftest import ARGS, Operator, dead_letter_variables, virtual_host
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.rabbitmq.senders import list_backlogs
-from tests.rabbitmq.sinks import Sink, list_dead_letters
+from tests.rabbitmq.sinks import ROOT, Sink, list_dead_letters
 from tests.waiting import eventually
+
+CALLBACK_KEY = "whsec_" + "k" * 32
 
 
 @dataclass
@@ -34,16 +41,34 @@ class Platform:
     list_dead_letters: Callable[[], list]
     reconcile: Callable[[], None] = lambda: None
     """Applies a change of functions, in place of eventing-rabbitmq's controllers, which do not run."""
+    list_objects: Callable[[str], list] | None = None
+    has_automatic_replay: bool = True
+
+    def deploy_folder(self, folder, tenant):
+        """Run `kn-lambda deploy`, which returns once the functions are ready."""
+        variables = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(folder.parent),
+            "KN_LAMBDA_SERVER": str(self.api.base_url),
+            "KN_LAMBDA_TOKEN": self.api.headers["authorization"].removeprefix("Bearer "),
+            "KN_LAMBDA_TENANT": tenant,
+        }
+        command = [sys.executable, "-m", "kn_lambda", "deploy", str(folder), "--yes"]
+        result = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True)
+        assert result.returncode == 0, result.stderr
 
 
 @contextlib.contextmanager
-def _run_session(folder, **variables):
+def _run_session(folder, backend_url, **variables):
     """Yield a session, the client of its control plane, and a function that lists Kubernetes objects."""
     session = Session(
         data=folder / "data",
         cache=folder / "cache",
         service_environment=variables,
         dead_letter_api=not variables,
+        configuration=stack_configuration.load(
+            {"outcomeCallbackUri": backend_url, "outcomeCallbackKey": CALLBACK_KEY}
+        ),
     )
 
     async def list_objects(path):
@@ -63,23 +88,29 @@ def _run_session(folder, **variables):
 
 
 @contextlib.contextmanager
-def emulator(folder, request):
-    with _run_session(folder) as (session, api, _):
+def emulator(folder, request, backend_url):
+    with _run_session(folder, backend_url) as (session, api, list_objects):
         yield Platform(
-            api, session.addresses.broker, lambda: api.get("/api/dlq/letters").json().get("letters", [])
+            api,
+            session.addresses.broker,
+            lambda: api.get("/api/dlq/letters").json().get("letters", []),
+            list_objects=list_objects,
+            has_automatic_replay=False,
         )
 
 
 @contextlib.contextmanager
-def amqp(folder, request):
+def amqp(folder, request, backend_url, **replay_variables):
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
         Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
         variables, url = dead_letter_variables(rabbit, vhost, folder), f"http://127.0.0.1:{port}"
         internal_queue = rabbitmq_topology.internal_queue(ARGS.events_queue)
-        sink = running.enter_context(contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue})))
-        session, api, _ = running.enter_context(_run_session(folder, BROKER_URL=url))
+        sink = running.enter_context(
+            contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue} | replay_variables))
+        )
+        session, api, _ = running.enter_context(_run_session(folder, backend_url, BROKER_URL=url))
         (folder / "consumer").write_text(rabbitmq_topology.CONSUMER_USER)
         variables |= {
             "PORT": str(port),
@@ -87,7 +118,7 @@ def amqp(folder, request):
             "EVENTS_QUEUE": ARGS.events_queue,
             "PREFETCH": str(consumer.PREFETCH),
             "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
-            "SUBSCRIBER_TYPES": ",".join(DeliverySettings().event_types),
+            "SUBSCRIBER_TYPES": ",".join((*DeliverySettings().event_types, *RESPONSES)),
             "SUBSCRIBER_URL": f"{session.addresses.service}/",
             "NAMESPACE": NAMESPACE,
             "FUNCTION_URL": session.addresses.gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),
@@ -103,19 +134,27 @@ def amqp(folder, request):
 
 
 @contextlib.contextmanager
-def triggers(folder, request):
+def triggers(folder, request, backend_url):
     if not os.environ.get(PROGRAMS):
         pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost = running.enter_context(virtual_host(rabbit))
-        sink = running.enter_context(contextlib.closing(Sink(dead_letter_variables(rabbit, vhost, folder))))
+        variables = dead_letter_variables(rabbit, vhost, folder) | {"REPLAY_INTERVAL_SECONDS": "3600"}
+        sink = running.enter_context(contextlib.closing(Sink(variables)))
         broker = running.enter_context(
             contextlib.closing(Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), folder))
         )
         eventually(broker.is_listening)
+        broker.consume_from(ARGS.events_queue)
         session, api, list_objects = running.enter_context(
-            _run_session(folder, BROKER_URL=broker.url, FUNCTION_REPORT_REFUSED="true")
+            _run_session(
+                folder,
+                backend_url,
+                BROKER_URL=broker.url,
+                FUNCTION_REPORT_REFUSED="true",
+                **to_variables(ControlPlaneVariables, refused_events_url=str(sink.client.base_url)),
+            )
         )
         (declared,) = list_objects(TRIGGERS.replace("triggers", "brokers"))
         broker.deliver(declared["spec"]["delivery"], str(sink.client.base_url))

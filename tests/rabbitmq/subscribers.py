@@ -48,6 +48,11 @@ class Subscriber(http.server.ThreadingHTTPServer):
         """Return the IDs of the accepted events."""
         return [name for name, status, *_ in self.seen if status == 200]
 
+    def find_callbacks(self, event_id=None):
+        """Return the bodies of the outcome callbacks for an event, or of all."""
+        bodies = [json.loads(body) for _, _, headers, body in self.seen[:] if "webhook-id" in headers]
+        return [body for body in bodies if event_id in (None, body["event"]["id"])]
+
     def handle_error(self, request, client_address):
         """Ignore requests of consumers that a test has killed."""
 
@@ -62,7 +67,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         server, path = self.server, self.path
         body = self.rfile.read(int(self.headers["content-length"]))
-        name = self.headers.get("ce-id") or json.loads(body)["id"]
+        name = self.headers.get("ce-id") or self.headers.get("webhook-id") or json.loads(body)["id"]
         with server.lock:
             server.arrived.append(name)
             server.running[path] += 1

@@ -6,6 +6,7 @@ whose status decides how the invocation ends.
 
 import json
 import uuid
+from functools import partial
 
 import httpx
 import pytest
@@ -18,6 +19,7 @@ from tests.waiting import eventually
 
 CODE = """
 import json
+import os
 import urllib.error
 import urllib.request
 
@@ -27,9 +29,13 @@ def handler(event, context):
     try:
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
     except urllib.error.HTTPError as error:
+        if error.code == 500:
+            os._exit(1)
         raise (ConnectionError if error.code == 503 else ValueError)("on purpose") from None
+    return event
 """
 LIMIT = 2
+RETRIES = {"once": {"attempts": 1}, "twice": {"attempts": 2, "errors": "all"}}
 
 
 @pytest.fixture(scope="module")
@@ -40,13 +46,22 @@ def witness():
         server.release_all()
 
 
+@pytest.fixture(scope="module")
+def backend():
+    with serve_in_thread(server := Subscriber()):
+        yield server
+
+
 @pytest.fixture(scope="module", params=["emulator", "amqp", "triggers"])
-def platform(request, tmp_path_factory, witness):
-    with getattr(delivery_modes, request.param)(tmp_path_factory.mktemp("platform"), request) as platform:
+def platform(request, tmp_path_factory, witness, backend):
+    folder = tmp_path_factory.mktemp("platform")
+    with getattr(delivery_modes, request.param)(folder, request, backend.url) as platform:
         deploy(
             platform,
             witness,
             worker=["order.paid"],
+            once=[],
+            twice=[],
             alerts=["order.paid", "io.knative.lambda.response.error"],
         )
         yield platform
@@ -74,6 +89,7 @@ def deploy(platform, witness, **subscriptions):
             "source": {"type": "inline", "inline": {"code": CODE % f"{witness.url}/{function}"}},
             "scaling": {"maxReplicas": 1, "containerConcurrency": LIMIT},
             "on": types,
+            "retries": RETRIES.get(function),
         }
         command(platform, "function.deploy", function, spec=spec)
     for function in subscriptions:
@@ -106,6 +122,12 @@ def wait_for_dead_letter(platform, event_id):
     return dead_letter
 
 
+def wait_for_error_event(witness, event_id):
+    """Return the data of the `response.error` that a subscriber gets for an event."""
+    (body,) = eventually(lambda: [body for *_, body in witness.seen[:] if event_id.encode() in body])
+    return json.loads(body)
+
+
 def test_each_subscriber_gets_a_custom_event_and_only_the_failed_one_a_retry(platform, witness):
     witness.hold("/worker")
     event_id = send(platform, witness, "order-17", "order.paid", thirdpartyid="acme")
@@ -118,9 +140,7 @@ def test_each_subscriber_gets_a_custom_event_and_only_the_failed_one_a_retry(pla
     assert {body for name, *_, body in witness.seen if name == event_id} == {b'{"n": 7}'}
 
 
-def test_permanent_failure_leaves_one_dead_letter_and_publishes_response_error(platform, witness):
-    before = len(witness.seen)
-
+def test_permanent_failure_leaves_one_dead_letter_and_publishes_response_error(platform, witness, backend):
     event_id = send(platform, witness, "worker", statuses=[400])
 
     dead_letter = wait_for_dead_letter(platform, event_id)
@@ -129,20 +149,52 @@ def test_permanent_failure_leaves_one_dead_letter_and_publishes_response_error(p
         "validation_error",
         "permanent",
     ]
-    (error,) = eventually(
-        lambda: [json.loads(body) for *_, body in witness.seen[before:] if b"on purpose" in body]
-    )
-    assert error["error"]["code"] == "VALIDATION_ERROR"
+    (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
+    assert outcome["error"] == {"code": "VALIDATION_ERROR", "message": "ValueError: on purpose"}
+    assert wait_for_error_event(witness, event_id)["error"]["code"] == "VALIDATION_ERROR"
     assert find_invocations(witness, event_id) == [("worker", 400)]
 
 
-def test_retryable_failure_gets_six_attempts_and_then_a_dead_letter(platform, witness):
+def test_retryable_failure_gets_six_attempts_and_then_a_dead_letter(platform, witness, backend):
     event_id = send(platform, witness, "worker", statuses=[503])
 
     dead_letter = wait_for_dead_letter(platform, event_id)
 
     assert (dead_letter["reason"], dead_letter["category"]) == ("retry_exhausted", "transient")
     assert find_invocations(witness, event_id) == [("worker", 503)] * 6
+    (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
+    assert (outcome["succeeded"], outcome["willReplay"]) == (False, platform.has_automatic_replay)
+    assert wait_for_error_event(witness, event_id)["willReplay"] == platform.has_automatic_replay
+
+
+def test_backend_gets_the_result(platform, witness, backend):
+    event_id = send(platform, witness, "worker")
+
+    (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
+
+    assert (outcome["tenant"], outcome["function"], outcome["result"]) == ("acme", "worker", {"n": 7})
+
+
+def test_function_chooses_its_attempts_and_retries_all_errors(platform, witness, backend):
+    event_id = send(platform, witness, "twice", statuses=[400])
+
+    assert wait_for_dead_letter(platform, event_id)["category"] == "transient"
+    assert find_invocations(witness, event_id) == [("twice", 400)] * 2
+    (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
+    assert (outcome["function"], outcome["willReplay"]) == ("twice", platform.has_automatic_replay)
+
+
+def test_single_attempt_is_neither_retried_nor_replayed(platform, witness, backend):
+    for status, code in ((503, "TRANSIENT_ERROR"), (400, "VALIDATION_ERROR"), (500, "RUNTIME_ERROR")):
+        event_id = send(platform, witness, "once", statuses=[status])
+
+        assert wait_for_dead_letter(platform, event_id)["category"] == "permanent"
+        assert find_invocations(witness, event_id) == [("once", status)]
+        (outcome,) = eventually(partial(backend.find_callbacks, event_id))
+        assert (outcome["error"]["code"], outcome["willReplay"]) == (code, False)
+
+    during_restart = send(platform, witness, "once")
+    assert eventually(lambda: backend.find_callbacks(during_restart), 120)[0]["succeeded"]
 
 
 def test_concurrency_limit_holds_and_a_backlog_delays_no_other_function(platform, witness):

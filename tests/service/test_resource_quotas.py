@@ -4,6 +4,7 @@ import gzip
 import hashlib
 import json
 import os
+from unittest.mock import Mock
 
 import pytest
 
@@ -61,7 +62,7 @@ def admit_jobs(world):
     deps = world.parts
     world.clock.forward(seconds=20)
     ports = deps.jobs, deps.runs, deps.state, deps.job_runs.limits, deps.quotas, deps.task_cursor("runs")
-    JobRunWatcher(*ports, world.clock).run_once()
+    JobRunWatcher(*ports, world.clock, Mock()).run_once()
     running = (job for job in world.jobs.jobs() if not job["spec"]["suspend"])
     return sorted(FunctionId.from_labels(job).third_party_id for job in running)
 

@@ -1,10 +1,14 @@
-"""Posts events to the Broker and reports to the scheduler, over keep-alive connections."""
+"""Posts events to the Broker and callbacks to their receivers, over keep-alive connections."""
 
+import base64
 import contextlib
+import hmac
 import threading
 import time
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from http import HTTPStatus
+from pathlib import Path
 from typing import Final
 
 import urllib3
@@ -13,17 +17,28 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.http.failures import describe_connection_error, describe_response
 from automation.consumer.http_client import HttpClient
 from automation.errors import BacklogFull, DependencyUnavailable
-from automation.invocations import scheduler_results
 from automation.invocations.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, EventRejected, GuardedSink, Sinks
+from automation.outbox.sinks import (
+    BROKER_POLICY,
+    BreakerPolicy,
+    CircuitBreaker,
+    EventRejected,
+    GuardedSink,
+    Sinks,
+)
 from automation.settings import AutomationSettings
 from components.event_paths import ACCEPTED_HEADER
+from components.settings.event_signature_keys import signature_key
+from components.settings.fields import BadLine
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
+
+CALLBACK_TIMEOUT_SECONDS: Final = 5.0
+_SCHEDULER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=60.0)
 
 _REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
 """Statuses that mean the event is invalid.
@@ -58,6 +73,30 @@ class HttpSink:
 
     def close(self) -> None:
         self._connections.close()
+
+
+class SigningSink(HttpSink):
+    """Adds a Standard Webhooks signature to messages that have a `webhook-id`."""
+
+    def __init__(self, url: str, key_file: Path | None) -> None:
+        super().__init__(url, CALLBACK_TIMEOUT_SECONDS)
+        self._key_file = key_file
+
+    def send(self, message: Message) -> None:
+        timestamp = str(int(time.time()))
+        content = f"{message.headers['webhook-id']}.{timestamp}.".encode() + message.body
+        digests = (base64.b64encode(hmac.digest(key, content, "sha256")) for key in self._read_keys())
+        signature = " ".join(f"v1,{digest.decode()}" for digest in digests)
+        headers = {**message.headers, "webhook-timestamp": timestamp, "webhook-signature": signature}
+        super().send(replace(message, headers=headers))
+
+    def _read_keys(self) -> list[bytes]:
+        """Read the file each time, so that a new key needs no restart."""
+        with contextlib.suppress(OSError, UnicodeError, BadLine):
+            lines = self._key_file.read_text().splitlines() if self._key_file else []
+            if keys := [key for line in lines if (key := signature_key(line.strip()))]:
+                return keys
+        raise DependencyUnavailable("cannot sign the callback: outcomeCallbackKey is missing or invalid")
 
 
 class FailFastSink(HttpSink):
@@ -158,7 +197,12 @@ def scheduler_sink(settings: AutomationSettings) -> GuardedSink | None:
     if not settings.delivery.scheduler_uri:
         return None
     url = settings.delivery.scheduler_uri.rstrip("/") + "/fusion/execution/response"
-    return GuardedSink(
-        HttpSink(url, scheduler_results.SCHEDULER_TIMEOUT_SECONDS),
-        CircuitBreaker(scheduler_results.SCHEDULER_BREAKER_POLICY),
-    )
+    return GuardedSink(HttpSink(url, CALLBACK_TIMEOUT_SECONDS), CircuitBreaker(_SCHEDULER_POLICY))
+
+
+def create_outcome_sink(settings: AutomationSettings) -> GuardedSink | None:
+    """Return the sink for outcome callbacks, or None if none is configured."""
+    if not (url := settings.delivery.outcome_callback_uri):
+        return None
+    # The breaker must close again before the Broker has used up an event's retries.
+    return GuardedSink(SigningSink(url, settings.outcome_key_file), CircuitBreaker(BROKER_POLICY))

@@ -1,7 +1,7 @@
 """Parses a spec's settings into a Configuration.
 
-The sections `durable`, `http`, `calls`, `scaling` and `connections` are parsed here. Larger sections have
-their own modules.
+The sections `durable`, `http`, `calls`, `scaling`, `retries` and `connections` are parsed here. Larger
+sections have their own modules.
 """
 
 import re
@@ -30,6 +30,7 @@ def parse_configuration(spec: Fields) -> Configuration:
         **scaling_settings(section(spec, "scaling")),
         **requests_and_limits(section(spec, "resources")),
         **scalars,
+        **read_retries(spec),
         env=env,
         secrets=secrets,
         schedules=schedules(spec),
@@ -42,6 +43,11 @@ def parse_configuration(spec: Fields) -> Configuration:
         rollout=rollout_policy(rollout) if spec.has("rollout") else None,
         failures=failure_limit(rollout) if rollout.has("failures") else None,
     )
+
+
+def read_retries(spec: Fields) -> dict[str, Any]:
+    """Return the configuration fields for retries."""
+    return read_scalars(section(spec, "retries", *list_names("retries")), "retries")
 
 
 def durable_limits(spec: Fields) -> Durable | None:

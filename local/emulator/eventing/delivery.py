@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from automation.dead_letters.outcomes import build_local_outcome
 from local.emulator.eventing.messages import InvalidEventError, Message, decode, is_event
 from local.emulator.eventing.retries import Policy, Response
 from local.emulator.eventing.sender import Sender
@@ -40,7 +41,8 @@ class Delivery:
         """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any."""
         response, reply_event = await self._attempt(message, route.subscriber, route.policy)
         if not response.is_success:
-            await self._dead_letter(message, response, route)
+            dead_letter = await self._dead_letter(message, response, route)
+            reply_event = reply_event or _build_outcome(dead_letter)
         reply = reply_event and message.with_reply(reply_event)
         if reply is None or reply.hops > 0:
             return reply
@@ -60,8 +62,8 @@ class Delivery:
             await asyncio.sleep(policy.wait(attempt, response.retry_after(now())))
             attempt += 1
 
-    async def _dead_letter(self, message: Message, response: Response, route: Route) -> None:
-        """Forward a failed message with the cause in Knative's error extensions."""
+    async def _dead_letter(self, message: Message, response: Response, route: Route) -> Message:
+        """Forward a failed message with the cause in Knative's error extensions, and return that."""
         _log.warning(
             "event %s dead-lettered: %s answered %d",
             message.attributes["id"],
@@ -80,6 +82,15 @@ class Delivery:
         )
         if sink is None or not (await self._attempt(dead_letter, sink, route.policy))[0].is_success:
             self._store_dead_letter(dead_letter)
+        return dead_letter
+
+
+def _build_outcome(dead_letter: Message) -> Message | None:
+    """Return the event that a cluster's dead-letter service publishes for a failed invocation."""
+    outcome = build_local_outcome(dead_letter.attributes, dead_letter.data or b"", now())
+    with contextlib.suppress(InvalidEventError):  # The sender chose the IDs in it.
+        return decode(outcome.headers, outcome.body)[0] if outcome else None
+    return None
 
 
 def _parse_reply(response: Response) -> tuple[Response, Message | None]:

@@ -9,7 +9,7 @@ from automation.functions.program import build_args, function_args
 from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
-from components.manifests.function import container, environment, knative_service, pod_labels
+from components.manifests.function import container, environment, knative_service, pod_labels, start_trigger
 from components.settings.functions import FunctionSettings
 from tests.automation import factories
 from tests.automation.environments import settings
@@ -145,3 +145,9 @@ def test_reports_scheduling_and_admission_failures():
 def test_target_burst_capacity_is_set_only_on_request(capacity, annotation):
     metadata = knative_service(args(target_burst_capacity=capacity))["spec"]["template"]["metadata"]
     assert metadata["annotations"].get("autoscaling.knative.dev/target-burst-capacity") == annotation
+
+
+@cases((None, None, False), (3, 2, False), (1, None, True))
+def test_attempts_select_the_retries_and_the_subscriber_of_the_trigger(attempts, retries, is_relayed):
+    spec = start_trigger(args(retry_attempts=attempts))["spec"]
+    assert (spec.get("delivery", {}).get("retry"), "uri" in spec["subscriber"]) == (retries, is_relayed)

@@ -2,6 +2,9 @@
 
 from dataclasses import replace
 
+import pytest
+
+from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable, Public
 from automation.functions import access
 from tests.automation.functions.scenarios import (
@@ -91,3 +94,8 @@ def test_rebuild_for_rollback_takes_effect_only_if_it_succeeds():
     assert rebuilding.after(failed(), runs("v4")).described["rollback_revision"] == 3
     rebuilt = rebuilding.after(built(), ready())
     assert (rebuilt.revision.restored, rebuilt.described["rollback_revision"]) == (2, 1)
+
+
+def test_durable_function_cannot_set_retries():
+    with pytest.raises(InvalidEvent, match="a durable function retries its steps"):
+        RUNNING.after(configure(retry_attempts=2), configure(durable=Durable()))

@@ -26,9 +26,8 @@ from automation.invocations import messages, responses, signed_invocations
 from automation.invocations.invoker import MAX_CONCURRENT_INVOCATIONS, Invoker
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.responses import FunctionResponse, InvocationInterrupted, ResponseWithheld
-from automation.invocations.scheduler_results import SchedulerCallbacks
 from automation.invocations.signed_invocations import SignedInvocations
-from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
+from automation.outbox.sinks import EventRejected
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
 from tests.automation import factories
@@ -385,46 +384,6 @@ async def test_failed_signed_invocation_has_limited_retries(monkeypatch):
 async def test_response_is_returned_when_storing_fails():
     (replicas := Replicas(ACCEPTED)).objects.put = Mock(side_effect=UNAVAILABLE)
     assert await replicas.send() == ACCEPTED
-
-
-def run(end="success", **data):
-    """Returns the run that a function's response describes, as the control plane parses it."""
-    envelope = {"id": "1", "source": "io.knative.lambda/f", "type": f"{TYPE_PREFIX}response.{end}"}
-    return parse(envelope, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None).execution
-
-
-@pytest.fixture
-def scheduler():
-    scheduler, breaker = Broker(), CircuitBreaker(BreakerPolicy(failures=2, open_seconds=60))
-    callbacks = SchedulerCallbacks(GuardedSink(scheduler, breaker))
-    scheduler.report = callbacks.report
-    yield scheduler
-    callbacks.close()
-
-
-ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
-
-
-@cases(
-    ("success", {"result": {"body": {"eventEntries": [{"a": 1}]}}}, [{"a": 1}], ""),
-    ("success", {"result": {"body": [1, 2]}}, [1, 2], ""),
-    *[("success", {"result": {"body": body}}, [], "") for body in ({"a": 1}, "text", None)],
-    *[(end, {"error": ERROR}, [], "ValueError: no") for end in ("error", "timeout")],
-)
-async def test_scheduler_receives_entries_or_error(end, data, entries, why, scheduler):
-    await scheduler.report(run(end, **data))
-    expected = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
-    assert scheduler.sent == [expected]
-    assert not any(run(end, **data, contextId=id) for id in (None, "", 1)), "it has not asked for these"
-
-
-async def test_rejected_report_is_final_and_outage_opens_breaker(scheduler):
-    scheduler.error = EventRejected("400")
-    with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
-        await scheduler.report(run())
-    for scheduler.error in (UNAVAILABLE, UNAVAILABLE, None):
-        with pytest.raises(DependencyUnavailable):
-            await scheduler.report(run())
 
 
 async def test_function_at_limit_can_invoke_itself(world):

@@ -43,6 +43,7 @@ class JobHarness:
         self.cluster, self.clock, self.cursor = JobCluster(), Clock(), MemoryScanCursor()
         self.store = RunStore(MemoryObjects(), self.clock)
         self.state = factories.with_spec(factories.running(), jobs=JobLimits())
+        self.broker = Mock()
         self.runs = self.runs_with()
         self.watcher = self.replica()
 
@@ -55,7 +56,14 @@ class JobHarness:
 
     def replica(self):
         return JobRunWatcher(
-            self.cluster, self.store, self.find, self.runs.limits, NO_QUOTAS, self.cursor, self.clock
+            self.cluster,
+            self.store,
+            self.find,
+            self.runs.limits,
+            NO_QUOTAS,
+            self.cursor,
+            self.clock,
+            self.broker,
         )
 
     def start(self, id="e1", third_party="tp1", **job):
@@ -284,3 +292,26 @@ def test_truncated_response_is_not_stored_as_the_result():
 
     assert "was not stored, because the response exceeds 256 KiB" in json.loads(end.result)
     assert end.message == ""
+
+
+@cases(
+    ({"status": 200, "result": {"body": 7}}, "success"),
+    (PERMANENT_FAILURE, "error"),
+    ({"reason": "DeadlineExceeded"}, "timeout"),
+    for_the_scheduler=({**PERMANENT_FAILURE, "status": 200, "contextId": "c"}, "error"),
+)
+def test_outcome_is_published_until_the_broker_accepts_it(how, kind, world):
+    world.broker.send.side_effect = [UNAVAILABLE, None]
+    world.run_until(**how)
+    assert (world.round(), world.round()) == (1, 0)
+    first, second = (call.args[0] for call in world.broker.send.call_args_list)
+    assert first == second
+    assert (first.headers["ce-type"].rpartition(".")[2], first.headers["ce-causationid"]) == (kind, "e1")
+
+
+@cases((200, 0), (422, 0), (500, 1))
+def test_only_the_outcome_that_no_pod_has_reported_is_published(status, published, idle):
+    idle.start(tries=2)
+    idle.run_until(FIRST, status=500, functionName="f")
+    idle.run_until(SECOND, status=status, functionName="f")
+    assert idle.broker.send.call_count == published

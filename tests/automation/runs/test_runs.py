@@ -125,6 +125,8 @@ def test_run_is_folded_from_entries(entries, fields):
     (SIX, 32, None),
     ([*SIX, entry(99, kind=RESENT), *tries(100)], 100, at(101)),
     (tries(0), 60, None),
+    ([replace(*tries(0), max_attempts=1)], 0, None),
+    ([replace(*tries(0, code="RUNTIME_ERROR"), retries_all=True)], 0, at(1)),
     *((tries(0, code=code), 0, None) for code in ("RUNTIME_ERROR", "")),
 )
 def test_predicts_next_delivery_attempt(entries, now, next_try):

@@ -223,6 +223,13 @@ FIELDS: Final = {
         "http: {public: true, signatureFrom: WEBHOOK_KEY}",
         "public-functions.md#signed-requests",
     ),
+    "retries": Field(
+        "see the fields below",
+        "retries: {attempts: 3, errors: all}",
+        "errors-and-retries.md#set-the-retries-of-one-function",
+    ),
+    **_scalar("retries.attempts", "retries: {attempts: 1}", "errors-and-retries.md#turn-off-retries"),
+    **_scalar("retries.errors", "retries: {errors: all}", default="`transient`"),
     "connections": Field(
         _NONE,
         "connections: [orders-db, functions]",

@@ -107,7 +107,7 @@ SECTIONS = (
     ),
     Section(
         "Events and dead letters",
-        "eventing|consumer|parserStart|subscriber|broker|emits|sink|scheduler|deadLetter",
+        "eventing|consumer|parserStart|subscriber|broker|emits|sink|scheduler|outcome|deadLetter",
         "See [Event types](event-types.md) for the events that the platform receives and publishes.",
     ),
     Section(

@@ -1,0 +1,92 @@
+"""Derives the outcome event of an invocation from its dead letter.
+
+Only the program that stores a dead letter knows that no attempt follows, so it publishes this event: the
+consumer, the dead-letter service, or the local platform's Broker.
+"""
+
+import base64
+import contextlib
+import datetime
+import json
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from automation.dead_letters import causes
+from automation.dead_letters.model import to_stored_message
+from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, decode_error_data, describe
+from automation.events.amqp_message import AmqpMessage
+from automation.events.function_ids import is_function_id
+from automation.events.http_binding import is_structured
+from automation.events.http_event import HttpEvent
+from automation.events.json_members import read_members
+from automation.events.model import FunctionId, ResponseEvent
+from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper
+from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.manifests.function_defaults import RETRIES
+
+_CODE_BY_CAUSE: Final = {
+    causes.VALIDATION: "VALIDATION_ERROR",
+    causes.RUNTIME: "RUNTIME_ERROR",
+    causes.TIMEOUT: "TIMEOUT_ERROR",
+    causes.DEPENDENCY: "TRANSIENT_ERROR",
+}
+_MESSAGE: Final = re.compile(r'"(?:message|error)": ?"((?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})+)')
+"""A dead letter has only the start of a response, so the string may lack its end."""
+
+
+def build_outcome(
+    dead_letter: AmqpMessage, now: datetime.datetime, *, most_replays: int, has_automatic_replay: bool
+) -> ResponseEvent | None:
+    """Return the event to publish, or None if no invocation has failed or its function has reported that."""
+    info = describe(dead_letter, most_replays=most_replays)
+    function, is_retryable = _find_receiver(info), info.reason != causes.REJECTED
+    response = decode_error_data(info.attributes.get("knativeerrordata", "")) or ""
+    is_reported = not is_retryable and is_from_wrapper(response)
+    if function is None or info.is_overflow or is_reported:
+        return None
+    status = info.attributes.get("knativeerrorcode", "unknown")
+    match = _MESSAGE.search(response)
+    error = {
+        "code": "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(info.cause, "SYSTEM_ERROR"),
+        "message": json.loads(f'"{match[1]}"') if match else causes.describe_status(status),
+        "retryable": is_retryable,
+    }
+    will_replay = has_automatic_replay and info.category == TRANSIENT
+    # A scheduler takes the first result for the final one.
+    context = {} if will_replay else _read_context(dead_letter)
+    ids = InvocationIds.read(function, info.attributes)
+    # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
+    return build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
+
+
+def build_local_outcome(
+    attributes: Mapping[str, str], data: bytes, now: datetime.datetime
+) -> ResponseEvent | None:
+    """Like `build_outcome`, for the local platform, which replays nothing automatically."""
+    event = HttpEvent(attributes=attributes, content_type="", body=data, structured=False)
+    stored = to_stored_message(event, retries=RETRIES, most_replays=1, now=now)
+    return build_outcome(stored, now, most_replays=1, has_automatic_replay=False)
+
+
+def _find_receiver(info: DeadLetterInfo) -> FunctionId | None:
+    """Return the function whose delivery has failed. Other receivers get copies of its start events."""
+    function, url = info.function, info.attributes.get("knativeerrordest", "")
+    if function is None or not is_function_id(function.third_party_id, function.parser_id):
+        return None
+    if names := set(re.split("[/.:]", url)).intersection(function.possible_names):
+        return function.with_name(names.pop())
+    paths = START_EVENTS_PATH, FUNCTION_DELIVERY_PATH.format_map(vars(function))
+    return function if not url or url.partition("?")[0].endswith(paths) else None
+
+
+def _read_context(event: AmqpMessage) -> dict[str, str]:
+    """Return the `contextId` in an event's data. Decoding all of the data could exhaust the memory."""
+    with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError):
+        members = read_members(event.body)
+        if is_structured(event.content_type):
+            data = members.get("data") or base64.b64decode(json.loads(members["data_base64"]))
+            members = read_members(data)
+        if members["contextId"].startswith(b'"'):
+            return {"contextId": json.loads(members["contextId"])}
+    return {}

@@ -1,0 +1,115 @@
+"""Reports the outcomes of asynchronous invocations to the scheduler and to the operator's backend.
+
+Each outcome is a response event from the Broker. If a report fails, the event is not acknowledged, and the
+Broker redelivers it. The scheduler gets only the outcomes that have a `contextId`.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection
+from dataclasses import replace
+
+from automation.concurrency import large_payloads
+from automation.concurrency.requesters import requester
+from automation.concurrency.threads import BoundedExecutor
+from automation.errors import InvalidEvent
+from automation.events import untrusted_json
+from automation.events.json_text import JsonText, to_json_text
+from automation.events.model import FunctionId, Notice, Outcome
+from automation.events.outbox_events import derive_event_id
+from automation.functions.state import FunctionState
+from automation.outbox.cloudevents import Message, callback
+from automation.outbox.derived_events import scheduler_callback
+from automation.outbox.sinks import EventRejected, GuardedSink
+from automation.runs.redaction import list_masks, redact_error
+from automation.settings import AutomationSettings
+from components import stages
+from kn_common.system import REAL, System
+from runtimes.python.wrapper.masks import mask_value
+
+
+class OutcomeCallbacks:
+    """Posts outcomes to the receivers that are configured. Use it from one event loop only."""
+
+    def __init__(
+        self,
+        *,
+        scheduler: GuardedSink | None,
+        backend: GuardedSink | None,
+        find_sender: Callable[[str, str], Awaitable[FunctionId | None]],
+        get_state: Callable[[FunctionId], FunctionState],
+        settings: AutomationSettings,
+        system: System = REAL,
+    ) -> None:
+        self._scheduler = scheduler
+        self._backend = backend
+        self._find_sender = find_sender
+        self._get_state = get_state
+        self._settings = settings
+        self._system = system
+        self._threads = BoundedExecutor(what="run results are being reported", system=system)
+
+    async def report(self, notice: Notice, outcome: Outcome) -> None:
+        """Return once each receiver has accepted an outcome. Raises PlatformError."""
+        reports = self._report_to_scheduler(outcome), self._report_to_backend(notice, outcome)
+        # An outage of one receiver must not keep the outcome from the other.
+        errors = [error for error in await asyncio.gather(*reports, return_exceptions=True) if error]
+        if errors:  # An error that leads to a redelivery takes precedence.
+            raise min(errors, key=lambda error: isinstance(error, InvalidEvent))
+
+    def close(self) -> None:
+        """Stop sending reports."""
+        self._threads.close()
+        for receiver in filter(None, (self._scheduler, self._backend)):
+            receiver.sink.close()
+
+    async def _report_to_scheduler(self, outcome: Outcome) -> None:
+        if self._scheduler and (context_id := outcome.context_id):
+            fields = scheduler_callback(context_id, outcome.succeeded, outcome.entries, outcome.error)
+            rejection = f"the scheduler did not accept the result of {context_id}"
+            await self._send(self._scheduler, callback(fields), outcome, rejection)
+
+    async def _report_to_backend(self, notice: Notice, outcome: Outcome) -> None:
+        meta = notice.meta
+        if not (self._backend and meta.is_from_broker):
+            return
+        function = notice.function or await self._find_sender(meta.source, stages.owner_of(outcome.tenant))
+        # A function chooses the source and the data of its events, but not their tenant.
+        if function and outcome.tenant not in ("", function.third_party_id):
+            return
+        masks = await self._threads.run(lambda: self._read_masks(function), requester(outcome.tenant))
+        result, message = outcome.result, outcome.error
+        if masks is None or masks:
+            result = await large_payloads.run(len(result), _mask_result, result, masks)
+            message = redact_error(message, fallback=outcome.code)  # It may quote any value of the event.
+        tenant, stage = stages.split_tenant(function.third_party_id if function else outcome.tenant)
+        fields = {
+            "tenant": tenant,
+            "stage": stage or stages.PRODUCTION,
+            "function": function.parser_id if function else meta.subject,
+            "event": {"id": outcome.event_id, "correlationId": meta.correlation_id},
+            "time": (meta.time or self._system.now()).isoformat(),
+            "succeeded": outcome.succeeded,
+            "result": result,
+            "error": None if outcome.succeeded else {"code": outcome.code, "message": message},
+            "willReplay": outcome.will_replay,
+        }
+        message_id = derive_event_id(outcome.tenant, meta.source, meta.id, meta.type)
+        request = replace(callback(fields), headers={"webhook-id": message_id})
+        await self._send(self._backend, request, outcome, "outcomeCallbackUri did not accept the outcome")
+
+    def _read_masks(self, function: FunctionId | None) -> frozenset[str] | None:
+        return list_masks(self._get_state(function), self._settings) if function else None
+
+    async def _send(self, receiver: GuardedSink, request: Message, outcome: Outcome, rejection: str) -> None:
+        try:
+            await self._threads.run(lambda: receiver.send(request), requester(outcome.tenant))
+        except EventRejected as error:
+            raise InvalidEvent(f"{rejection}: {error}") from error
+
+
+def _mask_result(result: JsonText, masks: Collection[str] | None) -> JsonText:
+    """Return a result with its fields masked, or null if the masks are unknown or cannot be applied."""
+    try:
+        return to_json_text(None if masks is None else mask_value(untrusted_json.loads(result), masks))
+    except ValueError:
+        return to_json_text(None)

@@ -1,0 +1,157 @@
+"""The callbacks with the outcomes of asynchronous invocations: to the scheduler, and to a backend."""
+
+import base64
+import contextlib
+import hmac
+import json
+from dataclasses import replace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from automation.adapters.http.event_sinks import SigningSink
+from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.configuration import Configuration
+from automation.events.parser import parse
+from automation.function_stacks.applied_settings import is_outdated
+from automation.functions.program import function_args, function_program
+from automation.outbox.cloudevents import callback
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
+from automation.runs.callbacks import OutcomeCallbacks
+from components.manifests.invocation_history import HistorySettings
+from components.settings.delivery import DeliverySettings
+from tests.automation import factories
+from tests.automation.environments import settings
+from tests.automation.fakes import Broker
+from tests.automation.tables import cases
+from tests.rabbitmq.subscribers import Subscriber
+from tests.servers import serve_in_thread
+
+ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
+UNAVAILABLE = DependencyUnavailable("it does not respond")
+
+
+class Receivers:
+    def __init__(self):
+        self.scheduler, self.backend, self.state = Broker(), Broker(), factories.running()
+        self.backend.send = lambda message: self.backend.sent.append(json.loads(message.body))
+        self.find_sender = AsyncMock(return_value=factories.FUNCTION)
+        policy = BreakerPolicy(failures=2, open_seconds=60)
+        self.callbacks = OutcomeCallbacks(
+            scheduler=GuardedSink(self.scheduler, CircuitBreaker(policy)),
+            backend=GuardedSink(self.backend, CircuitBreaker(policy)),
+            find_sender=self.find_sender,
+            get_state=lambda function: self.state,
+            settings=settings(),
+        )
+
+    async def report(self, end="success", tenant="tp1", is_from_broker=True, **data):
+        attributes = {"id": "1", "source": "io.knative.lambda/f", "type": f"io.knative.lambda.response.{end}"}
+        attributes |= {
+            "subject": "f",
+            "thirdpartyid": tenant,
+            "causationid": "e",
+            "time": "2026-01-31T12:00:00Z",
+        }
+        notice = parse(attributes, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None)
+        await self.callbacks.report(
+            factories.with_meta(notice, is_from_broker=is_from_broker), notice.outcome
+        )
+
+
+@pytest.fixture
+def receivers():
+    yield (receivers := Receivers())
+    receivers.callbacks.close()
+
+
+@cases(
+    ("success", {"result": {"body": {"eventEntries": [{"a": 1}]}}}, [{"a": 1}], ""),
+    ("success", {"result": {"body": [1, 2]}}, [1, 2], ""),
+    *[("success", {"result": {"body": body}}, [], "") for body in ({"a": 1}, "text", None)],
+    *[(end, {"error": ERROR}, [], "ValueError: no") for end in ("error", "timeout")],
+)
+async def test_scheduler_receives_entries_or_error_of_its_own_runs(end, data, entries, why, receivers):
+    for context_id in ("c-1", None, "", 1):
+        await receivers.report(end, **data, contextId=context_id)
+    expected = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
+    assert (receivers.scheduler.sent, len(receivers.backend.sent)) == ([expected], 4)
+
+
+async def test_rejection_is_final_and_an_outage_affects_only_its_receiver(receivers):
+    receivers.scheduler.error = EventRejected("400")
+    with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
+        await receivers.report()
+    for receivers.scheduler.error in (UNAVAILABLE, UNAVAILABLE, None):
+        with pytest.raises(DependencyUnavailable):
+            await receivers.report()
+    assert len(receivers.backend.sent) == 4
+
+
+async def test_backend_gets_masked_results_and_no_error_texts(receivers):
+    masked = Configuration(calls=HistorySettings(mask=("email",)))
+    receivers.state = factories.with_spec(receivers.state, configuration=masked)
+    await receivers.report(result={"body": {"Email": "ada@a.test", "text": "to ada@a.test", "n": 1}})
+    await receivers.report("error", error={**ERROR, "message": "ValueError: ada@a.test"}, willReplay=True)
+
+    success, failure = receivers.backend.sent
+    assert success == {
+        "tenant": "tp1",
+        "stage": "production",
+        "function": "parser1",
+        "event": {"id": "e", "correlationId": "c"},
+        "time": "2026-01-31T12:00:00+00:00",
+        "succeeded": True,
+        "result": {"Email": "masked", "text": "to masked", "n": 1},
+        "error": None,
+        "willReplay": False,
+    }
+    assert (failure["error"]["message"].split(":")[0], failure["willReplay"]) == ("ValueError", True)
+    assert "ada" not in str(failure)
+
+
+async def test_result_is_withheld_if_the_masks_are_unknown(receivers):
+    receivers.find_sender.return_value = None
+    await receivers.report(result={"body": "ada@a.test"})
+    assert [(each["tenant"], each["function"], each["result"]) for each in receivers.backend.sent] == [
+        ("tp1", "f", None)
+    ]
+
+
+async def test_backend_gets_no_outcome_from_another_tenant_or_from_the_api(receivers):
+    await receivers.report(tenant="other")
+    await receivers.report(tenant="other", third_party_id="tp1", parser_id="parser1")
+    await receivers.report(is_from_broker=False)
+    assert receivers.backend.sent == []
+
+
+def test_callback_is_signed_with_each_key_and_never_sent_unsigned(tmp_path):
+    keys, message = (b"a" * 32, b"b" * 32), replace(callback({"n": 1}), headers={"webhook-id": "m"})
+    with (
+        serve_in_thread(server := Subscriber()),
+        contextlib.closing(SigningSink(server.url, tmp_path / "key")) as sink,
+    ):
+        with pytest.raises(DependencyUnavailable, match="outcomeCallbackKey is missing"):
+            sink.send(message)
+        (tmp_path / "key").write_bytes(b"".join(b"whsec_%b\n" % base64.b64encode(key) for key in keys))
+        sink.send(message)
+
+    ((_, _, headers, body),) = server.seen
+    content = f"m.{headers['webhook-timestamp']}.".encode() + body
+    digests = [base64.b64decode(each.removeprefix("v1,")) for each in headers["webhook-signature"].split()]
+    assert digests == [hmac.digest(key, content, "sha256") for key in keys]
+
+
+@cases(
+    ("scheduler_uri", "a" * 64, True),
+    ("outcome_callback_uri", "a" * 64, False),
+    ("outcome_callback_uri", "", True),
+)
+def test_running_function_is_renewed_if_a_callback_needs_that(key, content_hash, is_renewed):
+    state = factories.running()
+    state = replace(state, deployment=replace(state.deployment, content_hash=content_hash))
+    changed = settings(delivery=DeliverySettings(**{key: "http://127.0.0.1:1"}))
+
+    assert is_outdated(function_program(state, settings()).outputs, state, changed) == is_renewed
+    assert not is_outdated(function_program(state, changed).outputs, state, changed)
+    assert bool(function_args(state, state.deployment, changed).delivery_url) == (not content_hash)
