@@ -1,5 +1,6 @@
 """Parses Procfiles. Only the first `web` line can run, so every other line is reported."""
 
+import codecs
 import posixpath
 import re
 from collections.abc import Iterator
@@ -26,7 +27,10 @@ class Line(NamedTuple):
 
 def parse(code: Code, folder: str = "") -> Iterator[Line]:
     """Yield the lines of a folder's Procfile, if it has one."""
-    text = code.text(posixpath.join(folder, PROCFILE)).removeprefix("\ufeff")
+    path = posixpath.join(folder, PROCFILE)
+    content = code.head(path) if path in code else b""
+    # Windows PowerShell writes UTF-16.
+    text = content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig", "replace")
     for number, written in enumerate(re.split(r"\r\n?|\n", text), 1):
         if (line := written.strip(" \t")) and not line.startswith(("#", "//")):
             match = _PROCESS.fullmatch(line)

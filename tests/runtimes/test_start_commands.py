@@ -8,7 +8,7 @@ import pytest
 from runtimes.python.wrapper.own_server import assign_port
 from tests.on_the_path import needs
 from tests.runtimes.test_own_servers import OWN
-from tests.runtimes.toolchains import PARSERS
+from tests.runtimes.toolchains import PARSERS, write
 from tests.waiting import eventually
 
 SERVERS = {"python": ("python", "server.py"), "nodejs": ("node", "server.js")}
@@ -54,6 +54,12 @@ def test_command_runs_in_bash(run, project):
 def test_web_line_may_be_indented_and_capitalised(run, project):
     function = run(project("\ufeffworker: exit 1\r  Web : SERVER\rweb: exit 2\r"), **OWN)
     assert function.request("GET", "/").status == 200
+
+
+def test_procfile_may_be_in_utf_16(run, project, tmp_path):
+    files = project("web: SERVER\r\n")
+    (write(tmp_path, files) / "Procfile").write_text(files["Procfile"], encoding="utf-16")
+    assert run(tmp_path, **OWN).request("GET", "/").status == 200
 
 
 def test_server_behind_a_script_finishes_its_shutdown(run, project):

@@ -104,7 +104,8 @@ function workspaceBinFolders() {
 function readCommand() {
   // The variable is set if the command has `pre` scripts, or steps that the build has already run.
   if (process.env.KNATIVE_LAMBDA_START) return decodeURIComponent(process.env.KNATIVE_LAMBDA_START);
-  const text = (name) => (fs.existsSync(name) ? fs.readFileSync(name, 'utf8').replace(/^\uFEFF/, '') : '');
+  const decode = (bytes) => bytes.toString(bytes[0] === 0xff ? 'utf16le' : 'utf8'); // Windows PowerShell writes UTF-16
+  const text = (name) => (fs.existsSync(name) ? decode(fs.readFileSync(name)).replace(/^\uFEFF/, '') : '');
   const command = WEB_LINE.exec(text(NAME))?.[1] ?? JSON.parse(text('package.json') || '{}').scripts?.start;
   if (command) return command;
   throw new HandlerError('no start command found; add a `start` script, or a Procfile with the line `web: COMMAND`');

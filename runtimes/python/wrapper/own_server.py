@@ -4,6 +4,7 @@ The server gets a different PORT than the wrapper, so its requests are handled l
 server that ignores $PORT gets the requests if it listens on only one port.
 """
 
+import codecs
 import contextlib
 import http.client
 import json
@@ -161,8 +162,10 @@ def _is_local(environ: Mapping[str, str]) -> bool:
 def _read_command() -> str:
     if command := os.environ.get("KNATIVE_LAMBDA_START"):  # Set if the build has already run some steps.
         return unquote(command)
-    with contextlib.suppress(FileNotFoundError), open(NAME, encoding="utf-8-sig") as file:
-        if match := re.search(_WEB_LINE, file.read()):
+    with contextlib.suppress(FileNotFoundError), open(NAME, "rb") as file:
+        content = file.read()  # Windows PowerShell writes UTF-16.
+        text = content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig", "replace")
+        if match := re.search(_WEB_LINE, text.replace("\r", "\n")):
             return match[1]
     raise HandlerError("no start command found; add a Procfile with the line `web: COMMAND`")
 

@@ -311,6 +311,7 @@ OWN = "import http.server\ndef main(): ...\n"
 
 @cases(
     ({"server.py": OWN, "Procfile": "web: python server.py"}, "", ("python", "web:Procfile")),
+    ({"requirements.txt": "", "Procfile": "web: voila\r\n".encode("utf-16")}, "", ("python", "web:Procfile")),
     ({"requirements.txt": "", "Procfile": "\ufeffweb: voila\r\n"}, "", ("python", "web:Procfile")),
     ({"package.json": NEXT, "app/page.js": "export default Page"}, "", ("nodejs", "web:Procfile")),
     ({"package.json": "{}", "a.py": "", "Procfile": "web: npx serve"}, "", ("nodejs", "web:Procfile")),
