@@ -49,6 +49,7 @@ def generate_files(
         f"RUN CGO_ENABLED=0 go build {go.FLAGS} -ldflags=-s -o {_STAGE} ./{go.GO_PROXY_PACKAGE}"
         f" && {go.MOVE_TOOLCHAIN}",
         *lines[last_stage:],
+        "ENV KNATIVE_LAMBDA_IMAGE_PORT=${PORT}",  # Knative replaces PORT itself.
         # Another protocol or command must result in another content hash, and so in another build.
         f"# {json.dumps([proxy.protocol, *proxy.program])}",
         f"COPY --from={_STAGE} /build/{_STAGE} {PROXY_PATH}",

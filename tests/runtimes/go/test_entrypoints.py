@@ -82,6 +82,12 @@ def test_server_cannot_take_the_proxys_port(functions):
     assert message.endswith("exited with status 1; it must listen on the port in $PORT")
 
 
+def test_fixed_port_that_the_image_declares_is_used(functions):
+    port = str(assign_port({}))
+    function = launch_server(functions, SERVER, FIXED_PORT=port, KNATIVE_LAMBDA_IMAGE_PORT=port).started()
+    assert function.send({}).status == 200
+
+
 def test_other_fixed_port_is_named(functions):
     port = assign_port({})
     function = launch_server(functions, ["sh", "-c", f"{SERVER_COMMAND}; exit"], FIXED_PORT=str(port))

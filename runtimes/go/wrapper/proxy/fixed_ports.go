@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,10 +15,21 @@ import (
 	"time"
 )
 
-// Explains why an image's server is not found. Its other ports are only reported and never used, because they may
+// Handles an image whose server ignores $PORT. A port that the image has not declared is only reported, because it may
 // belong to a debugger or an admin interface that starts long before the server.
 
 const remedy = "it must listen on the port in $PORT"
+
+// declaredAddress returns the address of the program's server on the image's own ENV PORT, or "" if there is none.
+func (p *program) declaredAddress() string {
+	port := os.Getenv("KNATIVE_LAMBDA_IMAGE_PORT")
+	address := net.JoinHostPort("127.0.0.1", port)
+	// The proxy itself or another process may have that port.
+	if port != "" && port != strconv.Itoa(p.command.proxyPort) && isListening(address) && slices.Contains(listeningPorts(p.pid), port) {
+		return address
+	}
+	return ""
+}
 
 // warnAboutFixedPorts logs once if the program listens on other ports than $PORT before the context ends.
 func (p *program) warnAboutFixedPorts(ctx context.Context) {

@@ -86,6 +86,9 @@ func (p *program) awaitServer(ctx context.Context, hints sourceHints) (string, e
 		if address := net.JoinHostPort("::1", p.port); p.command.isExec && isListening(address) { // `localhost` may mean it
 			return address, nil
 		}
+		if address := p.declaredAddress(); address != "" {
+			return address, nil
+		}
 		candidates := likelyServers(listeners)
 		if !slices.Equal(candidates, previous) {
 			previous, changed = candidates, time.Now()
