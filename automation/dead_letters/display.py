@@ -32,10 +32,17 @@ WORDS: Final[Mapping[str, str]] = {
 Json = Mapping[str, Any]
 
 
+def describe_cause(letter: Json) -> str:
+    """Return the description of a dead letter's cause. A stopped loop has that of an invalid event."""
+    return "A loop of events was stopped" if letter.get("stopped_loop_at") else WORDS.get(letter["cause"], "")
+
+
 def function_of(letter: Json) -> str:
     """Return the function that a dead letter's event targets or concerns, or an empty string."""
     if call := letter.get("call"):
         return str(call["function"])
+    if name := letter.get("stopped_loop_at"):
+        return str(name)
     event_type, subject = letter["type"] or "", letter["subject"] or ""
     return subject if texts.short_event_type(event_type) != event_type and subject.count("/") == 1 else ""
 

@@ -7,6 +7,7 @@ dead-letters the messages that a RabbitmqSource rejects.
 import base64
 import datetime
 import hashlib
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -52,6 +53,7 @@ _REMOVED_ON_REPLAY: Final = FAILURE_ATTRIBUTES | {REJECTION_ATTRIBUTE}
 Otherwise a replayed function response would dead-letter the event in it again.
 """
 _PERMANENT_REASONS: Final = frozenset((REJECTED, "validation_error"))
+_STOPPED_LOOP: Final = re.compile(r'"error": ?"([\w.-]+/[\w.-]+)[^"]* was not invoked: ', re.ASCII)
 _MAX_BODY_BYTES: Final = 64 * 1024
 _ROUTING_HEADERS: Final = ("CC", "BCC")
 """RabbitMQ would treat these as further routing keys."""
@@ -131,6 +133,12 @@ class DeadLetterInfo:
             "run_id": run_id(function, source, event_id),
         }
 
+    @property
+    def stopped_loop_at(self) -> str:
+        """The first function that did not get this event because it is part of a loop, or an empty string."""
+        match = _STOPPED_LOOP.search(decode_error_data(self.attributes.get("knativeerrordata", "")) or "")
+        return match[1] if match and not self.function else ""
+
     def age_seconds(self, now: datetime.datetime) -> float:
         """Return the seconds since it was stored, or 0 if that time is unknown."""
         return max(0.0, (now - self.kept_at).total_seconds()) if self.kept_at else 0.0
@@ -145,6 +153,7 @@ class DeadLetterInfo:
             "subject": self.attributes.get("subject"),
             "third_party_id": self.third_party or None,
             "call": self.call,
+            **({"stopped_loop_at": name} if (name := self.stopped_loop_at) else {}),
             "reason": self.reason,
             "cause": self.cause,
             "category": self.category,

@@ -84,12 +84,17 @@ def extend_chain(function: FunctionId, attributes: Mapping[str, str]) -> dict[st
     """Return the chain's attributes for an event's delivery to a function. Raises InvalidEvent."""
     chain = Chain.of(attributes)
     if chain.hops >= MAX_HOPS:
-        raise InvalidEvent(
-            f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
-            f"{chain.hops} invocations, which may be a loop"
-        )
+        raise InvalidEvent(describe_long_chain(function, attributes))
     marks = (_AFTER_FAILURE,) if attributes["type"] in FAILURE_TYPES else ()
     return Chain(chain.hops + 1, (*chain.links, link_of(function), *marks), chain.is_in_hops).attributes()
+
+
+def describe_long_chain(function: FunctionId, attributes: Mapping[str, str]) -> str:
+    """Return why a function does not get an event whose chain has reached MAX_HOPS."""
+    return (
+        f"{function} was not invoked: this event of type {attributes['type']} follows a chain of "
+        f"{Chain.of(attributes).hops} invocations, which may be a loop"
+    )
 
 
 def is_secondary_failure(attributes: Mapping[str, str]) -> bool:

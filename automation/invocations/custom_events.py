@@ -40,7 +40,7 @@ from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.tenant_checks import translate_violations
 from automation.invocations import event_routes
-from automation.invocations.chains import CHAIN_ATTRIBUTES
+from automation.invocations.chains import CHAIN_ATTRIBUTES, MAX_HOPS, Chain, describe_long_chain
 from automation.invocations.delayed_events import DelayedEvents
 from automation.invocations.event_sources import EventSenders
 from automation.invocations.function_events import CheckedEvent
@@ -205,6 +205,9 @@ class CustomEventRouter:
         check = check_loops(attributes, functions, self._subscribers.subscriptions)
         for function in check.stopped:
             self._on_loop(function, attributes, LoopStopped([function]).message)
+        if Chain.of(attributes).hops >= MAX_HOPS:  # This also ends a loop that is allowed.
+            for function in functions:
+                self._on_loop(function, attributes, describe_long_chain(function, attributes))
         return check
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:

@@ -63,7 +63,7 @@ def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output:
             output.age(letter["kept_at"]),
             letter["replays"],
             letter["cause"],
-            status_message(run) if run else display.WORDS.get(letter["cause"], "").lower(),
+            status_message(run) if run else display.describe_cause(letter).lower(),
         )
         for letter, run in zip(letters, runs, strict=True)
     ]
@@ -100,7 +100,7 @@ def show(args: Namespace, output: Output) -> None:
         "event": ", ".join(dict.fromkeys((display.kind_of(letter), display.title_of(letter)))),
         "dead-lettered": output.format_time(letter["kept_at"]),
         "replays": letter["replays"] or None,
-        "cause": f"{display.WORDS.get(letter['cause'], '').lower()} ({letter['cause']})",
+        "cause": f"{display.describe_cause(letter).lower()} ({letter['cause']})",
         "response": display.error_of(letter) or letter["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
         "run": run if has_run else None,

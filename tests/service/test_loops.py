@@ -7,11 +7,15 @@ from collections import Counter
 import pytest
 
 from automation.consumer.subscriptions import Subscriptions, parse_routable
+from automation.dead_letters.display import describe_cause, function_of
+from automation.dead_letters.model import failure_attributes
+from automation.dead_letters.views import describe
 from automation.events.model import FunctionId
 from automation.invocations.chains import CHAIN, CHAIN_ATTRIBUTES, HOPS
 from automation.invocations.subscribers import Subscription
 from components.settings.functions import FunctionSettings
 from kn_common.system import REAL
+from tests.automation.dead_letters import test_dead_letters
 from tests.automation.tables import cases
 from tests.service.durable_helpers import REFUNDS, deploy_refunds
 from tests.service.messages import CALL, binary
@@ -101,7 +105,8 @@ async def test_other_subscribers_get_the_stopped_event(make):
     assert await application.run("a") == {"a": 8, "audit": 9}
 
 
-async def test_status_reports_the_loop_until_the_next_deployment(make):
+@cases(("", "allowLoop"), ("p1", "a chain of 100"))
+async def test_status_reports_the_loop_until_the_next_deployment(may_circle, reason, make):
     world = make(settings=DETECTS)
     await world.deploy()
     world.ready()
@@ -110,14 +115,18 @@ async def test_status_reports_the_loop_until_the_next_deployment(make):
     async def conditions():
         return (await client.json("/functions/tp1/p1"))["status"]["conditions"]
 
-    await Application(world, {"p1": ["p1"]}).run("p1")
+    await (application := Application(world, {"p1": ["p1"]}, may_circle=may_circle)).run("p1")
 
     (condition,) = await eventually_async(conditions)
     assert (condition["reason"], condition["title"]) == ("LoopStopped", "A loop of events was stopped")
     (listed,) = (await client.json("/functions"))["functions"]
     assert listed["status"]["conditions"] == [condition]
     run = await client.json(f"/{condition['remedies'][0]['page']}")
-    assert "allowLoop" in run["error"]["message"]
+    assert reason in run["error"]["message"]
+    failure = failure_attributes(400, "", json.dumps({"error": application.errors[0][1]}).encode())
+    stored = test_dead_letters.stored(test_dead_letters.binary(type="p1", **failure))
+    letter = describe(stored, most_replays=3).document(REAL.now())
+    assert (function_of(letter), describe_cause(letter)) == ("tp1/p1", condition["title"])
 
     world.clock.now = REAL.now()
     world.put(b"def handler(event):\n    return 2\n")
