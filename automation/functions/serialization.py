@@ -52,6 +52,8 @@ def dumps(state: FunctionState) -> str:
         **_fields(state),
         **{name: value for name, value in approval_fields.items() if value},
     }
+    if not state.suspended:  # The first releases reject a field that they do not know.
+        del data["suspended"]
     data |= {name: json.loads(encode(data[name])) for name in _CONVERTED_FIELDS if name in data}
     compat.write_record(data, json.loads(encode(state.spec)))
     return encode(data)

@@ -169,7 +169,7 @@ def test_invalid_settings_exit_with_status_2(variables, reported, environ, capsy
 
 
 def test_startup_freezes_gc_and_rejects_unusable_certificate(environ, empty, capsys, monkeypatch):
-    monkeypatch.setattr(program, "create", lambda settings, tracer: empty.automation)
+    monkeypatch.setattr(program, "create", lambda *_: empty.automation)
     environ.update(TLS_CERT_FILE="/none.crt", TLS_KEY_FILE="/none.key")
     frozen = gc.get_freeze_count()
 

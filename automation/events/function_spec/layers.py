@@ -43,7 +43,7 @@ def parse_layers(fields: Fields) -> Layers:
     if invalid := [
         name for name in unset if str(name) not in _UNSETTABLE and not str(name).startswith(ENV_PREFIX)
     ]:
-        layers.reject("layers.unset", invalid[0], ", ".join((*_UNSETTABLE, f"{ENV_PREFIX}NAME")))
+        layers.reject("layers.unset", invalid[0], ", ".join((*sorted(_UNSETTABLE), f"{ENV_PREFIX}NAME")))
     return Layers(
         file=configurations[0],
         in_file=in_file if layers.has("file") else None,

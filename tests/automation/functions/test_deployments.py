@@ -203,7 +203,7 @@ def test_flag_override_note_explains_reset():
     after, (note,) = deployed(deployed(Spec(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
     assert note.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
-    assert note.endswith("the value in the file; use --min auto to apply the value in the file")
+    assert note.endswith("to apply that value: kn-lambda deploy FOLDER --name tp1/p1 --min auto")
     assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
 
 
@@ -222,7 +222,7 @@ def test_runtime_flags_override_file_until_reset(name, path, flag, by_flag, in_f
     after, (note,) = deployed(flagged, file)
     assert getattr(after, name) == getattr(flagged, name) != getattr(from_file, name)
     assert note.startswith(f"{path} was set outside function.yaml")
-    assert f"use {flag} auto" in note
+    assert note.endswith(f" {flag} auto")
     assert deployed(after, file, {}, [path]) == (from_file, ())
 
 
