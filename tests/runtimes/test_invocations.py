@@ -134,6 +134,7 @@ def logged(do, common):
         ("{'a': [datetime.date(2026, 1, 31), datetime.time(7, 32)]}", {"a": ["2026-01-31", "07:32:00"]}),
         ("[datetime.datetime(2026, 1, 31, 7, 32, tzinfo=datetime.UTC)]", ["2026-01-31T07:32:00+00:00"]),
         ("[type('Mine', (datetime.datetime,), {})(2026, 1, 31)]", ["2026-01-31T00:00:00"]),
+        ("[__import__('decimal').Decimal('0.10')]", ["0.10"]),
         ("[uuid.UUID(int=1)]", ["00000000-0000-0000-0000-000000000001"]),
         ("'\\ud800 ü'", "\ud800 ü"),
     ],

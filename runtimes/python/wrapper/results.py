@@ -46,11 +46,11 @@ def _is_json(value: Any) -> bool:
 
 
 def _encode_special(value: object) -> str:
-    """Encode times (ISO 8601) and UUIDs as the same strings in all runtimes."""
+    """Encode times (ISO 8601) and UUIDs as all runtimes do. As a string, a Decimal loses no digit."""
     kinds = {(base.__module__, base.__name__) for base in type(value).__mro__}
     if kinds & _TIMES:
         return str(value.isoformat())  # type: ignore[attr-defined]
-    if ("uuid", "UUID") in kinds:
+    if kinds & {("uuid", "UUID"), ("decimal", "Decimal")}:
         return str(value)
     raise TypeError(f"it contains a {type(value).__qualname__}")
 
