@@ -84,7 +84,8 @@ def test_external_callers_need_token_or_signature(run):
         "the cluster": (INSIDE, 200),
     }
     assert {name: (sent, status(function, OUTSIDE | sent)) for name, (sent, _) in cases.items()} == cases
-    assert function.request("GET", "/", None, OUTSIDE).headers["www-authenticate"] == "Bearer"
+    headers = function.request("GET", "/", None, OUTSIDE).headers
+    assert (headers["www-authenticate"], headers["access-control-allow-origin"]) == ("Bearer", "*")
     metrics = function.final_samples(f"{OWN_PATHS}/metrics")
     assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (3, 0)
 

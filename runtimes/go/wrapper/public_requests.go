@@ -94,11 +94,12 @@ func (g *guard) authenticate(request *request) *response {
 }
 
 func (g *guard) unauthorized() *response {
-	if len(g.tokens) == 0 {
-		return errorResponse(http.StatusUnauthorized, "send a valid Standard Webhooks signature that is at most 5 minutes old", "")
+	resp := errorResponse(http.StatusUnauthorized, "send a valid Standard Webhooks signature that is at most 5 minutes old", "")
+	if len(g.tokens) > 0 {
+		resp = errorResponse(http.StatusUnauthorized, "send a valid token in the `Authorization: Bearer` header", "")
+		resp.set("WWW-Authenticate", "Bearer")
 	}
-	resp := errorResponse(http.StatusUnauthorized, "send a valid token in the `Authorization: Bearer` header", "")
-	resp.set("WWW-Authenticate", "Bearer")
+	resp.set("Access-Control-Allow-Origin", "*") // without it, a web page sees only a network error
 	return resp
 }
 

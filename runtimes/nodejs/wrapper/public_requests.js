@@ -72,8 +72,9 @@ class Guard {
   }
 
   #unauthorized() {
-    if (this.#tokens.length) return errorResponse(401, 'send a valid token in the `Authorization: Bearer` header', 'WWW-Authenticate', 'Bearer');
-    return errorResponse(401, 'send a valid Standard Webhooks signature that is at most 5 minutes old');
+    const cors = ['Access-Control-Allow-Origin', '*']; // without it, a web page sees only a network error
+    if (!this.#tokens.length) return errorResponse(401, 'send a valid Standard Webhooks signature that is at most 5 minutes old', ...cors);
+    return errorResponse(401, 'send a valid token in the `Authorization: Bearer` header', 'WWW-Authenticate', 'Bearer', ...cors);
   }
 
   #hasToken({ authorization = '' }) {

@@ -91,11 +91,17 @@ class Guard:
         return self._unauthorized()
 
     def _unauthorized(self) -> Response:
+        cors = "Access-Control-Allow-Origin: *"  # Without it, a web page sees only a network error.
         if self._tokens:
             return error_response(
-                401, "send a valid token in the `Authorization: Bearer` header", "WWW-Authenticate: Bearer"
+                401,
+                "send a valid token in the `Authorization: Bearer` header",
+                "WWW-Authenticate: Bearer",
+                cors,
             )
-        return error_response(401, "send a valid Standard Webhooks signature that is at most 5 minutes old")
+        return error_response(
+            401, "send a valid Standard Webhooks signature that is at most 5 minutes old", cors
+        )
 
     def _has_token(self, headers: Mapping[str, str]) -> bool:
         scheme, _, token = headers.get("authorization", "").partition(" ")
