@@ -57,6 +57,12 @@ _OPTION: Final = re.compile(
 _ALTERNATE_REQUIREMENTS: Final = re.compile(r"requirements(?:[/_.-]([\w.-]+))?\.(?:txt|in)")
 """Requirements files for one environment, or for pip-tools."""
 _INCLUDE_DIRECTIVE: Final = re.compile(r"(?:-r|--requirement)[= ]*(\S+)")
+_FILE_DIRECTIVE: Final = re.compile(r"(?:-[rc]|--requirement|--constraint)[= ]*([\w./-]+)", re.ASCII)
+"""Matches only paths that need no quoting in a Dockerfile."""
+_IMAGE_FOLDERS: Final = ("code", "venv", "wrapper")
+"""The folders beside which the files are copied."""
+_MAX_COPIED_FILES: Final = 10
+"""Each file is a layer of the image."""
 _VCS_URL: Final = re.compile(r"\b(?:git|hg|svn|bzr)\+\w+:")
 _WITHOUT_GIT: Final = re.compile(r"(?:^|/)python:[^@]*(?:slim|alpine)")
 
@@ -65,7 +71,7 @@ class PythonDependencies(NamedTuple):
     """Dependencies of a project."""
 
     files: Sequence[str] = ()
-    """The file that lists the packages, and the file that it belongs to."""
+    """The file that lists the packages, and the files that it belongs to or includes."""
     alone: bool = False
     """Whether no other file of the project affects the installation."""
     itself: bool = False
@@ -111,12 +117,26 @@ def find_ignored_requirements(code: Mapping[str, bytes]) -> str:
 
 
 def _from_requirements(code: Mapping[str, bytes]) -> PythonDependencies | None:
-    lines = requirement_lines(code, REQUIREMENTS)
-    return (
-        PythonDependencies((REQUIREMENTS,), all(_is_remote_requirement(line, code) for line in lines))
-        if lines
-        else None
-    )
+    if not requirement_lines(code, REQUIREMENTS):
+        return None
+    files = [REQUIREMENTS]
+    for name in files:
+        for line in requirement_lines(code, name):
+            if path := _find_included_file(line, name, code):
+                files += [] if path in files else [path]
+            elif not _is_remote_requirement(line, code):
+                return PythonDependencies((REQUIREMENTS,))
+        if len(files) > _MAX_COPIED_FILES:
+            return PythonDependencies((REQUIREMENTS,))
+    return PythonDependencies(tuple(files), alone=True)
+
+
+def _find_included_file(line: str, name: str, code: Mapping[str, bytes]) -> str:
+    """Return the file that `-r` or `-c` names in a line of `name`, if it can be copied before the code."""
+    if not (match := _FILE_DIRECTIVE.fullmatch(line)):
+        return ""
+    path = posixpath.normpath(posixpath.join(posixpath.dirname(name), match[1]))
+    return path if path in code and path.partition("/")[0] not in _IMAGE_FOLDERS else ""
 
 
 def _from_pylock(code: Mapping[str, bytes]) -> PythonDependencies | None:

@@ -129,3 +129,14 @@ def test_allows_git_dependencies_when_image_has_git():
 )
 def test_finds_nonstandard_requirements_files(paths, unread):
     assert python_dependencies.find_ignored_requirements(code(paths)) == unread
+
+
+def test_included_requirements_are_installed_before_the_code():
+    files = {LIST: "-r more/a.txt", "more/a.txt": "-c ../pins.txt\n-r a.txt\nidna", "pins.txt": "idna==3.10"}
+    generated = python.generate_files(code(files), Toolchain(base_image="python:3.11"), "parser.py")[1]
+
+    assert installs(files) == "requirements.txt |"
+    assert re.findall(r"(?m)^COPY code/(\S+) \./\1$", generated["Dockerfile"].decode()) == [*files]
+    assert installs(files | {"pins.txt": "./libs/shop"}) == "| requirements.txt"
+    for path in ("$a.txt", "wrapper/a.txt"):
+        assert installs({LIST: f"-r {path}", path: "idna"}) == "| requirements.txt"
