@@ -60,7 +60,7 @@ _SPEC_FIELDS: Final = {
     **dict.fromkeys(("on", "answers", "durable", "jobs"), _SINCE_DURABLE_PORT),
     **dict.fromkeys(("connections", "http", "public", "calls", "try"), _SINCE_BROKER_PORT),
     **dict.fromkeys((_KEEP_WARM, _PROTOCOL), Feature(Version("0.3.0"))),
-    "retries": Feature(Version("0.4.0")),
+    **dict.fromkeys(("retries", "build.noCache"), Feature(Version("0.4.0"))),
 }
 
 
@@ -76,6 +76,7 @@ def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
     values = {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}
     values[_KEEP_WARM] = event.configuration.keep_warm_seconds is not None
     values[_PROTOCOL] = event.handler and protocols.parse_setting(event.handler)[0]
+    values["build.noCache"] = event.no_cache
     values["retries"] = event.configuration.retry_attempts or event.configuration.retry_errors
     used = (name for name in _SPEC_FIELDS if values[name])
     _require([(f"spec.{DOCUMENTED_NAMES.get(name, name)}", _SPEC_FIELDS[name]) for name in used], cluster)

@@ -130,7 +130,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         field for name, field_names in _FIELDS_BY_SECTION.items() if spec.has(name) for field in field_names
     )
     language, version = parse_runtime(runtime, required=source.value("type") == "inline")
-    build = section(spec, "build", "force_rebuild", "force")
+    build = section(spec, "build", "force_rebuild", "force", "no_cache")
+    no_cache = build.flag("no_cache")
     source_fields = parse_source(source, spec.has("source"), language)
     layers = parse_layers(fields) if fields.has("layers") else None
     configured = (
@@ -155,7 +156,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         tries=spec.flag("try"),
         jobs=job_limits(spec),
         keeps_jobs=not is_complete and not spec.has("jobs"),
-        force=build.flag("force_rebuild", "force"),
+        force=build.flag("force_rebuild", "force") or no_cache,
+        no_cache=no_cache,
         reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
         release=_parse_release(section(fields, "release")) if fields.has("release") else None,
@@ -167,7 +169,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
     if layers and event.manifest_overrides:
         fields.add_problem("layers", "cannot be combined with spec.source.useFunctionYaml; remove one")
     if event.promoted_from and event.force:
-        fields.add_problem("spec.build.force", "a promotion builds nothing; remove this setting")
+        path = "spec.build.noCache" if no_cache else "spec.build.force"
+        fields.add_problem(path, "a promotion builds nothing; remove this setting")
     if event.promoted_from and event.function.in_stage(event.promoted_from.stage) == event.function:
         fields.reject("spec.source.stage.name", event.promoted_from.stage, "any stage but the function's own")
     if event.upgrade:

@@ -458,6 +458,8 @@ class FunctionDeploy:
     keeps_jobs: bool = False
     """Whether the existing Job limits are left unchanged."""
     build_id: str | None = None
+    no_cache: bool = False
+    """Whether the build ignores cached layers. It implies `force`."""
     force: bool = False
     priority: str = Priority.NORMAL
     reason: str = ""

@@ -129,8 +129,13 @@ def start_build(transition: Transition) -> Decision:
     make_reply = replies.queued if request.waits and is_full else replies.started
     retried = isinstance(event, BuildStart) and event.retry
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""
+    no_cache = bool(state.uncached_build) if retried else isinstance(event, FunctionDeploy) and event.no_cache
     state = replace(
-        state, build=build, canary=state.canary if retried else transition.canary, tested_build=tested_job
+        state,
+        build=build,
+        uncached_build=build.job_name if no_cache else "",
+        canary=state.canary if retried else transition.canary,
+        tested_build=tested_job,
     )
     state = reused_images.choose_build_method(state, prepared, transition.now)
     reply = make_reply(state.function, build, reuses=bool(state.reuse))

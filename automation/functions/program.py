@@ -210,6 +210,7 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         image=build.image,
         reused_image=state.reuse.image if state.reuse else "",
         cache_repository=naming.image_repository(settings.registry, settings.cache_repository),
+        no_cache=build.job_name == state.uncached_build,
         compiler=reused_images.compiler_tag(state),
         executor_image=settings.build.executor_image,
         monitor_image=settings.monitor_image,

@@ -528,6 +528,8 @@ class FunctionState:
     """Rollout of the newest deployment, or None if it is complete."""
     canary: tuple[int, ...] = ()
     """Canary traffic percentages for the latest build only. If empty, the configured steps apply."""
+    uncached_build: str = ""
+    """Name of the Job of a build that ignores cached layers, or empty."""
     tested_build: str = field(default="", metadata={STORED_AS: "tried_build"})
     """Name of the Job of a build whose sender requested a replay test, or empty."""
     replay_test: ReplayTest | None = field(default=None, metadata={STORED_AS: "trial"})

@@ -49,6 +49,8 @@ class BuildArgs:
     """Earlier image, by digest, in which only the code is replaced. If empty, a full build runs."""
     cache_repository: str
     """Repository for cached layers."""
+    no_cache: bool = False
+    """Whether all layers are built again."""
     compiler: str = ""
     """Tag of the cached compiler in `cache_repository`, which is reused when the code changes.
 

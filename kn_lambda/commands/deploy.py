@@ -289,6 +289,7 @@ def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> 
         **spec,
         **({"runtime": runtime} if runtime else {}),
         **({"build": {"forceRebuild": True}} if args.force else {}),
+        **({"build": {"noCache": True}} if args.no_cache else {}),
     }
 
 

@@ -27,7 +27,7 @@ class PromotionSource(NamedTuple):
 
 def validate_flags(args: Namespace, name: str) -> None:
     """Raise CommandError if `--from-stage` contradicts other flags, or names the function's own stage."""
-    for flag in (flag for flag in ("image", "force") if vars(args)[flag]):
+    for flag in (flag for flag in ("image", "force", "no-cache") if vars(args)[flag.replace("-", "_")]):
         raise CommandError(
             f"--{flag} cannot be used with --from-stage, which deploys the image of that stage",
             Exit.USAGE_ERROR,

@@ -196,6 +196,7 @@ _SPEC = (
         default=None,
     ),
     _switch("--force", "build even if the code is unchanged"),
+    _switch("--no-cache", "like --force, but also install the packages again instead of using cached layers"),
     _switch(
         "--replay-test --try",
         "replay recent invocations against the new code first, and roll out only if all responses match",

@@ -319,6 +319,7 @@ FIELDS: Final = {
     **_scalar("durable.retentionDays", "durable: {retentionDays: 30}"),
     "build": Field(_NONE, "build: {force: true}"),
     "build.force": Field("`false`", "build: {force: true}", aliases=("forceRebuild",)),
+    "build.noCache": Field("`false`", "build: {noCache: true}"),
     "source": Field(
         "the folder that `kn-lambda deploy` uploads", _BUCKET, "deploy.md#deploy-without-the-cli"
     ),
