@@ -346,6 +346,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **resource_args(configuration, settings.functions.cpu_limit),
         helper_millicores=settings.functions.helper_millicores,
         tmp_volume=settings.functions.tmp_volume,
+        tmp_mib=settings.functions.tmp_mib,
         safe_to_evict=settings.functions.safe_to_evict,
     )
 

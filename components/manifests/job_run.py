@@ -24,6 +24,7 @@ from components.manifests.function import (
     NUMBER,
     PORT,
     FunctionArgs,
+    build_tmp_volume,
     container,
     environment,
     pod_labels,
@@ -184,7 +185,7 @@ def _pod(args: RunArgs) -> Manifest:
         **placement.pod_fields(args.function.architecture),
         "initContainers": [_function(args)],
         "containers": [_caller(args)],
-        "volumes": [{"name": "tmp", "emptyDir": {}}],
+        "volumes": [build_tmp_volume(args.function)],
     }
 
 

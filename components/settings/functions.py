@@ -108,6 +108,11 @@ class FunctionSettings(Group):
     With `false`, instances start about 0.3 seconds sooner. Their root file system is then writable, and
     `/tmp` is emptied when a container restarts.
     """
+    tmp_mib: int = setting(values.integer(0, 1_000_000), 0, variable="FUNCTION_TMP_MIB")
+    """Size limit of the `/tmp` volume of an instance or a Job, in MiB. 0 means no limit.
+
+    Kubernetes evicts a pod that exceeds it. A change applies to a function at its next deployment or restart.
+    """
     safe_to_evict: bool = setting(values.flag, False, variable="FUNCTION_SAFE_TO_EVICT")
     """Whether the Cluster Autoscaler may remove a node with instances, which lose the files in `/tmp`.
 

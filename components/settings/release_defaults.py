@@ -33,6 +33,7 @@ RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
         "functionLoopDetection": "true",
         "functionOwnershipCheck": "true",
         "functionSafeToEvict": "true",
+        "functionTmpMib": "2048",  # one function cannot fill a shared node's disk
         "knativeEventingMinimal": "true",  # saves 7 pods that the platform does not use
         "knativeProbeMilliseconds": "50",  # requests reach a new instance sooner
         "parserStartReply": "false",  # saves deliveries for each invocation

@@ -94,6 +94,7 @@ TABLE = {
     "functionSharedSources": ((), "https://github.com/team/*, shop"),
     "functionSafeToEvict": (False, "true"),
     "functionThirdPartyJobLimit": (10, "2"),
+    "functionTmpMib": (0, "500"),
     "functionTmpVolume": (True, "false"),
     "gateExpirySeconds": (86400, "60"),
     "gateRules": ("", '[{"name": "big", "when": {"more_than": 9}}]'),
