@@ -113,6 +113,7 @@ def _cloud_event() -> dict[str, Any]:
                 "ce-time": {"type": "string", "format": "date-time"},
                 **{f"ce-{name}": {"type": "string"} for name in ("correlationid", "causationid")},
                 "ce-dryrun": {"enum": ["true", "false"]},
+                "ce-allownosubscribers": {"enum": ["true", "false"]},
                 "ce-planid": {"type": "string"},
                 "traceparent": {"type": "string"},
                 "tracestate": {"type": "string"},

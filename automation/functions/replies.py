@@ -331,7 +331,7 @@ def acknowledged(kind: str) -> Reply:
 
 def event_published(meta: EventMeta, subscribers: Sequence[str]) -> Reply:
     """Reply to a published event. `subscribers` are the functions that its sender may know about."""
-    names = " and ".join(filter(None, (", ".join(subscribers[:-1]), *subscribers[-1:]))) or "its subscribers"
+    names = " and ".join(filter(None, (", ".join(subscribers[:-1]), *subscribers[-1:]))) or "no function"
     if len(subscribers) > _MAX_NAMED_SUBSCRIBERS:
         names = f"{len(subscribers)} functions"
     if meta.dry_run:

@@ -64,6 +64,8 @@ _UNREACHABLE_STATUS: Final = 424
 
 With a retryable status, it would be replayed automatically and lost.
 """
+ALLOW_NO_SUBSCRIBERS: Final = "allownosubscribers"
+"""Extension attribute of an event that is accepted even if no function subscribes to it."""
 MAX_CONCURRENT_DELIVERIES: Final = 8
 """Maximum number of one tenant's events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256

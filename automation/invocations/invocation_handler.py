@@ -14,7 +14,7 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import CustomEvent, FunctionId, Invocation, JobStart, Reply, ResponseEvent
 from automation.functions import replies
-from automation.invocations.custom_events import CustomEventRouter, contains_events
+from automation.invocations.custom_events import ALLOW_NO_SUBSCRIBERS, CustomEventRouter, contains_events
 from automation.invocations.invoker import Invoker
 from automation.invocations.messages import direct_request
 from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, withheld_error
@@ -102,7 +102,7 @@ class InvocationHandler:
         Only a shared source reaches other tenants, and a tenant's credential cannot use one.
         """
         subscribers = await self.custom_events.subscribers_of(event.attributes)
-        if not subscribers:
+        if not subscribers and event.attributes.get(ALLOW_NO_SUBSCRIBERS) not in (True, "true"):
             raise self.custom_events.no_subscriber_error(event.attributes)
         if not event.meta.dry_run:
             await self.custom_events.publish(event)

@@ -160,6 +160,7 @@ class Client:
         stage: str = _PRODUCTION,
         source: str = SOURCE,
         id: str = "",
+        allow_no_subscribers: bool = False,
     ) -> PublishedEvent:
         """Publish an event to a tenant's subscribers. With `tenant=None`, a shared source reaches all."""
         if type.startswith(_PLATFORM_TYPES):
@@ -168,6 +169,8 @@ class Client:
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
         tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
         event = build_event(type, data, id=id, thirdpartyid=tenant_id) | {"source": source}
+        if allow_no_subscribers:
+            event["allownosubscribers"] = True
         reply = self._request("POST", "/events", event, repeatable=False).json()
         return PublishedEvent(id=event["id"], subscribers=tuple(reply["takers"]))
 

@@ -88,3 +88,6 @@ async def test_rejects_event_without_subscriber(http, session):
 
     assert (status, reply["error_type"]) == (400, "validation_error")
     assert "no function subscribes to" in reply["error"]
+
+    status, _, reply = await post(http, session.addresses.service, {**event, "allownosubscribers": True})
+    assert (status, reply["status"]) == (202, "accepted")
