@@ -44,6 +44,7 @@ def check(args: Namespace, output: Output) -> None:
     _warn_about_unnamed_steps(report, output)
     if any(verdict["verdict"] == _CONTINUES for verdict in report["verdicts"]):
         output.info(f"  next: kn-lambda runs move {name}")
+    _require_compatible(report, args)
 
 
 def _check_code(args: Namespace, output: Output) -> None:
@@ -76,6 +77,13 @@ def _check_code(args: Namespace, output: Output) -> None:
     output.info(f"{runs}; replayed with the code in {args.code}: {report['replayed']}")
     _warn_about_unnamed_steps(report, output)
     output.info("deploying does not affect these runs: they finish on the revision on which they started")
+    _require_compatible(report, args)
+
+
+def _require_compatible(report: Mapping[str, Any], args: Namespace) -> None:
+    """With `--strict`, raise CommandError unless every run continues."""
+    if getattr(args, "strict", False) and any(each["verdict"] != _CONTINUES for each in report["verdicts"]):
+        raise CommandError("not every waiting run is known to continue on this code")
 
 
 def _replay_locally(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:

@@ -136,7 +136,7 @@ def report(service: Service, change: Change, args: Namespace, output: Output) ->
     if args.no_restart and restarts:
         output.warn(f"no restart has checked {keys}: running instances keep the old value, new ones do not")
         conditions.print_next_commands((f"restart {restart['name']}" for restart in restarts), output)
-        return Exit.DONE
+        return Exit.LATE if args.strict else Exit.DONE
     failed = [restart for restart in restarts if restart["result"] == "failed"]
     if change.get("restored"):
         output.error(_rollback_error(change, failed))
@@ -157,7 +157,12 @@ def report(service: Service, change: Change, args: Namespace, output: Output) ->
             _warn_of_old_value(restart, keys, f"see: kn-lambda describe {name} --watch", output)
     if change["status"] in _IN_PROGRESS:
         output.info("  if a restart fails, the previous value is restored, and `secret ls` says so")
-    return Exit.FAILED if failed else Exit.DONE
+    if failed:
+        return Exit.FAILED
+    results = {restart["result"] for restart in restarts}
+    if args.strict and ("started" in results or change["status"] in _IN_PROGRESS):
+        return Exit.LATE
+    return Exit.WAITS if args.strict and "pending_approval" in results else Exit.DONE
 
 
 def describe_restarts(change: Change, args: Namespace) -> list[dict[str, Any]]:

@@ -144,6 +144,9 @@ _WAIT_FLAGS = (
     _flag("--timeout", "how long to wait, such as 90s or 5m (default: 10m)", "TIME", default="10m"),
 )
 _SECRET_CHANGE = (
+    _switch(
+        "--strict", "exit with 5, or 4 for a pending approval, if a function may still use the old value"
+    ),
     _switch("--no-restart", "only store the value: nothing checks it, and the previous one is lost"),
     _dry_run("validate the change and list the restarts without storing the value"),
     *_WAIT_FLAGS,
@@ -488,6 +491,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "runs check": (
         _FUNCTION,
         _flag("--code", "check against the code in this folder, before you deploy it", "FOLDER"),
+        _switch("--strict", "exit with 1 unless every run continues"),
     ),
     "runs move": (_FUNCTION, _dry_run("show what would happen to each run without moving any")),
     "secret set": (_FUNCTION, _KEY, *_SECRET_CHANGE),

@@ -250,3 +250,10 @@ def test_rollout_reports_missing_certificate(fields, expected, platform, cli):
     platform.states = [running("hello", Configuration(http=True, public=Public()))]
     platform.overrides["shop/hello"] = {"public_url": "https://shop-hello.fn.example.com", **fields}
     assert cli("restart hello")[::2] == (0, containing(expected))
+
+
+@cases((PENDING_APPROVAL, {}, 4), (RESTARTED, rollout(), 5), (RESTARTED, {}, 0))
+def test_strict_fails_while_the_old_value_may_be_in_use(reply, state, status, platform, cli):
+    platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
+    results, _ = set_secret(cli, "--quiet --strict --timeout 5s", status)
+    assert (results["shop/hello"] == "ready") == (status == 0)
