@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import sys
 import time
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
@@ -119,8 +120,9 @@ def replay(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         letter_id = _announce_selection(service, args, output)
         selection = _selection(service, args, letter_id)
+        limit = sys.maxsize if args.is_unlimited else _MAX_BATCH
         if args.plan:
-            _print_dry_run(service, selection, "replayed", _MAX_BATCH, output)
+            _print_dry_run(service, selection, "replayed", limit, output)
             return
         if letter_id:
             result = service.post(
@@ -133,12 +135,33 @@ def replay(args: Namespace, output: Output) -> None:
                     "there is no terminal to ask for confirmation, so all matching dead letters are replayed"
                 )
                 args.yes = True
-            request = _confirm_selection(service, selection, "replay {}", _MAX_BATCH, args, output)
-            result = service.post(f"{_PATH}/replay", request)
+            request = _confirm_selection(service, selection, "replay {}", limit, args, output)
+            result = _replay_batches(service, request, output)
     failed = [f"{failure['id'][:12]}: {failure['error']}" for failure in result["failures"]]
     output.result(result, "\n".join([f"{result['replayed']} replayed", *map(sanitize, failed)]))
     if result["stopped"]:
         output.info(f"the replay stopped early: {result['stopped']}")
+    if args.is_unlimited and (failed or result["stopped"]):
+        raise CommandError("some dead letters were not replayed; run the command again later", hint="dlq ls")
+
+
+def _replay_batches(service: Service, request: Mapping[str, Any], output: Output) -> dict[str, Any]:
+    """Replay up to the request's count, until a batch fails or makes no progress. Return the last result.
+
+    Its count is that of all batches. An event that fails again is too young for the later ones.
+    """
+    total, replayed = request["count"], 0
+    counted_at = time.monotonic() - int(request["minAge"].removesuffix("s"))
+    while True:
+        batch = {
+            "count": min(total - replayed, _MAX_BATCH),
+            "minAge": f"{int(time.monotonic() - counted_at)}s",
+        }
+        result = service.post(f"{_PATH}/replay", {**request, **batch})
+        replayed += result["replayed"]
+        if total <= _MAX_BATCH or replayed >= total or result["failures"] or not result["replayed"]:
+            return {**result, "replayed": replayed}
+        output.info(f"{replayed} of {total} replayed")
 
 
 def purge(args: Namespace, output: Output) -> None:
@@ -177,9 +200,9 @@ def _print_dry_run(
     service: Service, selection: Mapping[str, str], action: str, limit: int, output: Output
 ) -> None:
     """List the dead letters that a command would affect."""
-    page = service.get(f"{_PATH}/letters", count=limit, **selection)
+    page = service.get(f"{_PATH}/letters", count=min(limit, _MAX_PURGE_BATCH), **selection)
     _print_dead_letters(service, page["letters"], output)
-    output.info(f"{len(page['letters'])} of {page['total']} dead letters would be {action}")
+    output.info(f"{min(limit, page['total'])} of {page['total']} dead letters would be {action}")
 
 
 def _confirm_selection(
@@ -195,9 +218,8 @@ def _confirm_selection(
         scope = "" if args.letter else _describe_scope(service)
         confirm(question.format(letters + cause_suffix) + scope, args, output)
     if total > count:
-        output.warn(
-            f"one command handles only {count} of the {total} dead letters; run it again for the rest"
-        )
+        remedy = "add --all" if limit == _MAX_BATCH else "run it again"
+        output.warn(f"one command handles only {count} of the {total} dead letters; {remedy} for the rest")
     # Exclude dead letters that arrived after the prompt.
     return {**selection, "count": max(count, 1), "minAge": f"{int(time.monotonic() - counted_at)}s"}
 

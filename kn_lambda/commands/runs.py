@@ -35,8 +35,6 @@ from kn_lambda.views.run_formatting import (
     summarize_invocation,
 )
 
-_MAX_RETRIED: Final = 100
-"""Maximum number of failed invocations that one command retries."""
 _MAX_SEARCHED: Final = 1000
 """Number of recent runs to search for failed invocations."""
 _MIN_EVENT_ID_LENGTH, _MAX_SEARCH_LENGTH = 4, 200
@@ -228,12 +226,12 @@ def retry(args: Namespace, output: Output) -> int:
 def _retry_all(service: Service, args: Namespace, output: Output) -> int:
     """Retry a function's failed invocations after the user confirms their number."""
     name = service.qualify_name(args.all)
-    runs = (
-        run
-        for run in _fetch_runs(service, name, _MAX_SEARCHED)
-        if (run["kind"], run["state"]) == ("call", "failed")
-    )
-    failed_runs = list(islice(runs, _MAX_RETRIED))[::-1]
+    runs = list(_fetch_runs(service, name, _MAX_SEARCHED))
+    failed_runs = [run for run in reversed(runs) if (run["kind"], run["state"]) == ("call", "failed")]
+    if len(runs) >= _MAX_SEARCHED:
+        output.warn(
+            f"only the last {len(runs)} runs are searched; for older events: kn-lambda dlq replay --all"
+        )
     description = (
         f"{len(failed_runs)} failed {'invocation' if len(failed_runs) == 1 else 'invocations'} of {name}"
     )

@@ -576,7 +576,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
-    "dlq replay": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
+    "dlq replay": (
+        _OPTIONAL_LETTER,
+        _switch("--all", "replay all matching dead letters, instead of at most 100", dest="is_unlimited"),
+        _CAUSE,
+        _POISON,
+        _DLQ_DRY_RUN,
+        _YES,
+    ),
     "dlq purge": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
     "delete": (
         _positional("names", f"the functions, each {_NAME_FORMAT}", "NAME", nargs="+"),

@@ -210,3 +210,26 @@ def test_list_that_is_not_found_does_not_suggest_itself(cli):
     result = cli("runs ls", json_response(404, error="lists are not supported"))
 
     assert (result.status, result.err) == (Exit.UNKNOWN, "error: lists are not supported\n")
+
+
+@cases(("", 250, [100], 0), ("--all", 250, [100, 100, 50], 0), ("--all", 120, [100, 100, 100], 1))
+def test_dlq_replay_all_continues_until_it_stalls(flag, capacity, counts, status, cli, server):
+    replayed = []
+
+    def respond(request):
+        if not request.body:
+            return json_response(letters=[], total=250)
+        replayed.append(min(request.json()["count"], capacity - sum(replayed)))
+        return json_response(replayed=replayed[-1], failures=[], stopped=None if replayed[-1] else "busy")
+
+    server.handler = respond
+    assert cli(f"dlq replay --yes {flag}")[:2] == (status, containing(f"{sum(replayed)} replayed"))
+    assert [posted.json()["count"] for posted in server.asked("POST")] == counts
+
+
+@cases(("", "breaks", 0), ("--strict", "breaks", 1), ("--strict", "continues", 0))
+def test_strict_check_fails_unless_every_run_continues(flag, verdict, status, cli, server, monkeypatch):
+    monkeypatch.setattr("kn_lambda.commands.runs_check._format_verdicts", str)
+    verdicts = [{"verdict": verdict, "mixed_up": False}]
+    server.handler = lambda _: json_response(count=1, revision=2, replayed=1, verdicts=verdicts)
+    assert cli(f"runs check hello {flag}")[0] == status
