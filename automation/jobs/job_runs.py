@@ -6,9 +6,9 @@ is created suspended, and `JobRunWatcher` resumes it.
 
 import datetime
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
 from automation.events.job_limits import JobChanges, JobLimits
@@ -76,7 +76,7 @@ class JobRuns:
         """Limits on the number of Jobs."""
         return limits_of(self._settings)
 
-    def start(self, event: JobStart) -> Reply | None:
+    def start(self, event: JobStart, metadata: Mapping[str, Any] | None = None) -> Reply | None:
         """Start a run, once per event. Return None if the function has not enabled Jobs."""
         state = self._find_state(event.function)
         if state.jobs is None:
@@ -101,6 +101,7 @@ class JobRuns:
             function=event.function,
             waits=False,
             payload=event.payload,
+            metadata=metadata or {},
             invocation_id=new_run_id,
             correlation_id=event.meta.correlation_id,
         )
@@ -117,7 +118,8 @@ class JobRuns:
         return self.start(
             JobStart(
                 meta=invocation.meta, function=invocation.function, payload=payload, changes=JobChanges()
-            )
+            ),
+            invocation.metadata,
         )
 
     def cancel(self, run: Run, by: str) -> bool:

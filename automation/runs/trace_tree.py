@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.events.types import TYPE_PREFIX
-from automation.runs.record import RUNNING, Run
+from automation.runs.record import DURABLE, RUNNING, Run
 
 _FUNCTION_SOURCE: Final = "io.knative.lambda/"
 """Precedes the function's name in the default source of its events."""
@@ -30,7 +30,7 @@ class TraceNode:
     """ID of the run that caused it. None if no recorded run did."""
     depth: int
     is_ambiguous: bool = False
-    """Whether another run could equally be its parent."""
+    """Whether another run or an outside caller could equally be its parent."""
 
 
 def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
@@ -45,7 +45,7 @@ def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
     for run in ordered:
         parents = _find_parents(run, ordered, by_source.get(run.entry.event.source, ()))
         children[parents[-1].id if parents else None].append(run)
-        if len(parents) > 1:
+        if len(parents) > 1 or (parents and _may_have_been_waiting(parents[-1], run)):
             ambiguous.add(run.id)
     nodes: dict[str, TraceNode] = {}
     # No root leads to the runs of a cycle, so the earliest of them becomes one.
@@ -85,6 +85,12 @@ def _find_parents(run: Run, ordered: Sequence[Run], senders: Sequence[Run]) -> l
     earlier = [candidate for candidate in candidates if candidate.began_at <= run.began_at]
     # The clocks of two nodes can differ, so a parent may seem to start after its child.
     return earlier or candidates
+
+
+def _may_have_been_waiting(parent: Run, run: Run) -> bool:
+    """Return whether only their times link a run to a durable run, which also encloses its own waits."""
+    event = run.entry.event
+    return parent.kind == DURABLE and event.type == _SYNCHRONOUS and not event.source.startswith("arn:")
 
 
 def _encloses(caller: Run, run: Run) -> bool:

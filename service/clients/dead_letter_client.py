@@ -256,10 +256,12 @@ async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None
             return
         if report:
             raise DependencyUnavailable(report["stopped"] or report["failures"][0]["error"])
-    raise StateConflict(
-        "the event of this invocation is not stored: it was not sent through the control plane and is "
-        "not in the dead-letter queue; ask its sender to resend it"
+    reason = (
+        "that of a synchronous invocation is kept only if it is JSON, and small enough"
+        if run.entry.event.type.endswith(".invoke.sync")
+        else "it is not in the dead-letter queue"
     )
+    raise StateConflict(f"the event of this invocation is not stored: {reason}; ask its sender to resend it")
 
 
 async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run) -> tuple[str, str]:

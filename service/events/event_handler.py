@@ -341,7 +341,8 @@ def _status(reply: Reply) -> int:
 def _batch_status(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
     """Return a batch's status and headers, taken from an event that must be retried if there is one.
 
-    The sender then retries the whole batch. That is safe, because finished events are deduplicated.
+    The sender then retries the whole batch. Commands and signed invocations are deduplicated, but other
+    invocations run again.
     """
     worst = max(
         results, key=lambda result: (result.retry_after is not None, result.status), default=_Result(200, b"")

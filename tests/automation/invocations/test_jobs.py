@@ -24,6 +24,7 @@ from tests.automation import factories
 from tests.automation.conftest import Clock
 from tests.automation.environments import settings
 from tests.automation.fakes import JobCluster
+from tests.automation.invocations.test_invocations import call
 from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases, expect_error
 
@@ -315,3 +316,10 @@ def test_only_the_outcome_that_no_pod_has_reported_is_published(status, publishe
     idle.run_until(FIRST, status=500, functionName="f")
     idle.run_until(SECOND, status=status, functionName="f")
     assert idle.broker.send.call_count == published
+
+
+def test_scheduled_job_gets_the_name_of_its_schedule(idle):
+    idle.state = factories.with_spec(idle.state, jobs=JobLimits(schedules=("nightly",)))
+    idle.runs.start_scheduled(replace(call(), metadata={"schedule": "nightly"}))
+    (job,) = idle.cluster.jobs()
+    assert job_results._read_event(job)["data"]["metadata"] == {"schedule": "nightly"}

@@ -1,10 +1,11 @@
 """Tests how the runs of a trace are linked. A tree is written as `name(children)`."""
 
 import datetime
+from dataclasses import replace
 
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
-from automation.runs.record import SUCCEEDED, Entry, Run, TriggeringEvent
+from automation.runs.record import DURABLE, SUCCEEDED, Entry, Run, TriggeringEvent
 from automation.runs.trace_tree import build_tree
 from tests.automation.factories import NOW
 from tests.automation.tables import cases
@@ -74,3 +75,9 @@ def test_parent_is_ambiguous_only_among_equally_likely_runs():
     callers = [run("a", 0, "1", ms=100), run("b1", 10, "2", ms=80, **SYNC), run("b2", 20, "2", ms=20, **SYNC)]
     called = [run("c1", 25, "3", **SYNC), run("c2", 50, "4", **SYNC), run("d", 200, "5", "2")]
     assert {node.run.id for node in build_tree([*callers, *called]) if node.is_ambiguous} == {"c1", "d"}
+
+
+def test_durable_run_is_the_certain_parent_only_of_its_steps():
+    calls = [run("b", 10, "2", source="arn:aws:x/a", **SYNC), run("c", 500, "3", **SYNC)]
+    nodes = build_tree([replace(run("a", 0, "1", ms=1000), kind=DURABLE), *calls])
+    assert [node.run.id for node in nodes if node.is_ambiguous] == ["c"]

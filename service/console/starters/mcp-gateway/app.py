@@ -45,6 +45,10 @@ async def invoke(name, arguments):
         return build_result(f"the function {name} did not respond: {error!r}", is_error=True)
     if not response.is_success:
         return build_result(reply.get("error", reply), is_error=True)
+    if "result" not in reply:  # A durable run can take longer than the request.
+        return build_result(
+            f"{name} is still running as {reply['run_id']}; do not start it again", is_error=False
+        )
     return build_result(reply["result"].get("body"), is_error=reply["result"]["statusCode"] >= 400)
 
 
