@@ -9,7 +9,7 @@ import shlex
 import threading
 import time
 from argparse import Namespace
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -18,7 +18,7 @@ from components.manifests.function import WEB
 from kn_common.interruptible_waits import wait_for_item
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
-from kn_lambda.config.settings import resolve_context, resolve_stage
+from kn_lambda.config.settings import LOCAL_TENANT, resolve_context, resolve_stage
 from kn_lambda.dev.client import Target, build_invocation
 from kn_lambda.dev.debugging import Debugger, Terminal
 from kn_lambda.dev.ports import Ports
@@ -81,13 +81,26 @@ def _select_stage(args: Namespace) -> str:
     return resolve_stage(flags, os.environ, name, context)
 
 
+def _list_tenants(folders: Iterable[Path], args: Namespace) -> set[str]:
+    """Return the tenants that `deploy` could select for these folders."""
+    tenants = {os.environ.get("KN_LAMBDA_TENANT"), LOCAL_TENANT}
+    with contextlib.suppress(CommandError):
+        tenants.add(resolve_context({"context": args.context}, os.environ)[1].get("third_party"))
+    for folder in folders:
+        with contextlib.suppress(CommandError):  # Its runner reports the error.
+            tenants.add(str((read_manifest(folder).get("metadata") or {}).get("namespace") or ""))
+    return {tenant for tenant in tenants if tenant}
+
+
 def _run_function(folder: Path, ports: Ports, args: Namespace, output: Output) -> None:
     name = _function_name(folder)
     local_settings = _assign_local_command({name: folder}, args)
     event = read_data(args.event) if args.event else None
     port = ports.take(_DEFAULT_PORT if args.port is None else args.port, is_required=args.port is not None)
     debugger = _create_debuggers([name], args, ports).get(name)
-    server = DevServer(0, Router({name: Target(port)}, output), Terminal(output))
+    server = DevServer(
+        0, Router({name: Target(port)}, output, _list_tenants([folder], args)), Terminal(output)
+    )
 
     def announce(function: RunningFunction, has_crashed: bool) -> None:
         url = f"http://{LOCALHOST}:{port}"
@@ -138,7 +151,11 @@ def _run_application(
     local_settings = _assign_local_command(folders, args)
     first_port = _DEFAULT_PORT if args.port is None else args.port
     debuggers = _create_debuggers(list(folders), args, ports)
-    router = Router({name: Target(ports.take(first_port)) for name in folders}, output)
+    router = Router(
+        {name: Target(ports.take(first_port)) for name in folders},
+        output,
+        _list_tenants(folders.values(), args),
+    )
     server = DevServer(ports.take(first_port), router, Terminal(output))
     runners, width = [], max(map(len, folders))
     for name, folder in folders.items():

@@ -20,7 +20,7 @@ from kn_lambda.config.local_platforms import LOCAL, REVIEWER, TOKENS
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
 
-_LOCAL_TENANT: Final = "demo"
+LOCAL_TENANT: Final = "demo"
 _VARIABLES: Final = ("server", "token", "third_party", "stage")
 _PADDING: Final = string.whitespace + "\N{NO-BREAK SPACE}\N{BYTE ORDER MARK}"
 """What files, editors and the secrets of CI systems add around a token or a URL."""
@@ -231,7 +231,7 @@ def _local_platform_layer(
             {
                 "server": addresses.service,
                 "token": (data / TOKENS[context]).read_text(),
-                "third_party": _LOCAL_TENANT,
+                "third_party": LOCAL_TENANT,
                 "kube": {"api": addresses.api, "kubeconfig": str(data / "kubeconfig")},
             },
         )

@@ -23,7 +23,7 @@ from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
 from kn_lambda.project.ignore_patterns import FUNCIGNORE
-from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
+from kn_lambda.project.monorepo_files import describe_omitted_imports, find_dependencies, merge_contents
 from kn_lambda.project.project_files import Contents, collect_contents, pack
 from kn_lambda.terminal.output import Output, sanitize, summarize_names
 from kn_lambda.terminal.prompts import can_prompt, confirm
@@ -124,6 +124,8 @@ def pack_code(
     )
     for text in filter(None, (contents.notices, notice)):
         output.info(text)
+    if warning := describe_omitted_imports(folder, contents.files.values()):
+        output.warn(warning)
     folders = [folder.resolve(), *((folder / link).resolve() for link in contents.linked)]
     with tempfile.TemporaryDirectory() as work_dir:
         if (dependencies := find_dependencies(folder, contents.files.values())).is_needed:

@@ -8,17 +8,19 @@ import itertools
 import threading
 import time
 import uuid
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from http import HTTPStatus
 from typing import Any, Final
 
 from automation.durable.operations import RequestRejected
 from automation.errors import InvalidEvent
 from automation.events import event_rules
+from automation.events.filter_inputs import AliasedEvent
 from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.model import FunctionId
 from automation.events.tenant_checks import translate_violations
 from automation.invocations.chains import CHAIN_ATTRIBUTES, extend_chain
+from automation.invocations.event_sources import PREFIX
 from automation.invocations.loops import LoopStopped, check_loops
 from automation.invocations.subscribers import Subscribers, Subscription
 from components.manifests.function_defaults import RETRY_SECONDS
@@ -37,10 +39,19 @@ _POLL_SECONDS: Final = 0.1
 
 
 class Router:
-    """Routes events to the functions in `targets`, by name. Thread-safe."""
+    """Routes events to the functions in `targets`, by name. Thread-safe.
 
-    def __init__(self, targets: Mapping[str, Target], output: Output) -> None:
+    `tenants` are those to which the functions would be deployed, whose names are in their sources there.
+    """
+
+    def __init__(self, targets: Mapping[str, Target], output: Output, tenants: Collection[str] = ()) -> None:
         self.targets = targets
+        self._source_aliases = {
+            PREFIX + name: [
+                PREFIX + alias for tenant in tenants for alias in FunctionId(tenant, name).possible_names
+            ]
+            for name in targets
+        }
         self._output = output
         self.runs = LocalRuns(targets, output, self._publish_returned_events)
         self._subscribers = Subscribers()
@@ -57,7 +68,8 @@ class Router:
             event_rules.check_published(event)
         event = {**event, "thirdpartyid": TENANT}
         attributes = {name: value for name, value in event.items() if name not in event_rules.DATA_FIELDS}
-        functions = self._subscribers.matching(attributes)
+        aliases = self._source_aliases.get(attributes["source"], ())
+        functions = self._subscribers.matching(AliasedEvent(attributes, aliases))
         names = [function.parser_id for function in functions]
         self._output.info(
             sanitize(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")

@@ -116,6 +116,21 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
     return dependencies
 
 
+def describe_omitted_imports(folder: Path, files: Iterable[Path]) -> str:
+    """Return a warning if a function imports files of its parents, but no repository lets them be uploaded."""
+    folder = folder.resolve()
+    if not folder.is_dir() or repository_of(folder):
+        return ""
+    parents = _searchable_parents(folder, folder.parent.parent)
+    sources = find_parent_imports(folder, [path.resolve() for path in files], parents).sources
+    if not sources:
+        return ""
+    return (
+        f"{folder.name} imports {os.path.relpath(next(iter(sources)), folder)}, but shared code is uploaded "
+        f"only within a Git repository; run `git init` in {os.path.commonpath([folder, *sources])}"
+    )
+
+
 def _searchable_parents(folder: Path, repository: Path) -> list[Path]:
     """Return the parent folders up to the repository root, stopping below the user's home folder."""
     home = Path.home().resolve()

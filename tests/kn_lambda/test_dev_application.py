@@ -270,3 +270,17 @@ def test_events_are_retried_as_the_function_chooses(start_dev):
     post(dev.url("shop"))
     dev.expect("mail failed attempt 2 of 3; retrying in 2 s")
     dev.expect("sent 1")
+
+
+@pytest.mark.long
+def test_filter_matches_the_source_that_a_function_has_in_production(start_dev):
+    dev = start_dev(
+        {
+            "shop/function.yaml": "metadata: {namespace: acme}\nspec: {http: {}}",
+            "shop/parser.py": "from kn_lambda import emit\ndef handler(request):\n    emit('order.paid', {})",
+            "mail/function.yaml": "spec: {on: [{type: order.paid, source: io.knative.lambda/lambda-acme-shop}]}",
+            "mail/parser.py": "def handler(order):\n    print('sent')",
+        }
+    )
+    post(dev.url("shop"))
+    dev.expect("order.paid from shop triggers mail")

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
+from kn_lambda.project.monorepo_files import describe_omitted_imports, find_dependencies, merge_contents
 from kn_lambda.project.project_files import collect_contents
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import PYTHON, Like, git, tree, write_files
@@ -150,3 +150,14 @@ def test_keeps_monorepo_layout(shop, home):
     assert combined.package_notices == [
         Like(f"{PRICES}: excluded: .env.0, ….env.5 and 3 more (to include a file, add the line !NAME to …")
     ]
+
+
+def test_shared_code_outside_a_repository_gets_a_warning(here):
+    write_files(here, {"shop/orders/handler.py": "import json, prices", "shop/prices.py": ""})
+    folder = here / "shop/orders"
+
+    warning = describe_omitted_imports(folder, [folder / "handler.py"])
+    assert warning.startswith("orders imports ../prices.py")
+    assert warning.endswith(f"run `git init` in {here / 'shop'}")
+    (here / "shop/.git").mkdir()
+    assert describe_omitted_imports(folder, [folder / "handler.py"]) == ""
