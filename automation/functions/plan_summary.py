@@ -165,6 +165,8 @@ def _read_defaults(service: Mapping[str, Any], configuration: Configuration) -> 
     """Return the values of a Knative Service that stack keys set and the configuration does not, by label."""
     pod = service["spec"]["template"]["spec"]
     values: dict[str, object] = {"root file system": "read-only" if pod.get("volumes") else "writable"}
+    for volume in pod.get("volumes", ())[:1]:
+        values["size of /tmp"] = volume.get("emptyDir", {}).get("sizeLimit", "unlimited")
     resources = pod["containers"][0]["resources"]
     limit = resources.get("limits", {}).get("cpu")
     # A request above the default limit is also the limit.

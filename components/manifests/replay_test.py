@@ -21,6 +21,7 @@ from components.manifests.containers import (
 from components.manifests.function import (
     HEALTH,
     FunctionArgs,
+    build_tmp_volume,
     environment,
     program,
     select_account_without_role,
@@ -112,7 +113,7 @@ def _pod(args: ReplayTestArgs) -> Manifest:
         "containers": [*map(_function, functions, functions.values()), {**caller, "volumeMounts": [_MOUNT]}],
         "volumes": [
             {"name": "calls", "configMap": {"name": args.name}},
-            *({"name": name, "emptyDir": {}} for name in functions),
+            *({**build_tmp_volume(function), "name": name} for name, function in functions.items()),
         ],
     }
 

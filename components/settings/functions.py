@@ -108,7 +108,7 @@ class FunctionSettings(Group):
     With `false`, instances start about 0.3 seconds sooner. Their root file system is then writable, and
     `/tmp` is emptied when a container restarts.
     """
-    tmp_mib: int = setting(values.integer(0, 1_000_000), 0, variable="FUNCTION_TMP_MIB")
+    tmp_mib: int = setting(values.within(0, 1_000_000), 0, variable="FUNCTION_TMP_MIB")
     """Size limit of the `/tmp` volume of an instance or a Job, in MiB. 0 means no limit.
 
     Kubernetes evicts a pod that exceeds it. A change applies to a function at its next deployment or restart.

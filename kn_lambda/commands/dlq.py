@@ -146,11 +146,12 @@ def replay(args: Namespace, output: Output) -> None:
 
 
 def _replay_batches(service: Service, request: Mapping[str, Any], output: Output) -> dict[str, Any]:
-    """Replay up to the request's count, until a batch fails or makes no progress. Return the last result.
+    """Replay up to the request's count, until a batch fails or makes no progress. Return the combined result.
 
-    Its count is that of all batches. An event that fails again is too young for the later ones.
+    An event that fails again is too young for the later ones.
     """
     total, replayed = request["count"], 0
+    letters: list[Any] = []
     counted_at = time.monotonic() - int(request["minAge"].removesuffix("s"))
     while True:
         batch = {
@@ -159,8 +160,9 @@ def _replay_batches(service: Service, request: Mapping[str, Any], output: Output
         }
         result = service.post(f"{_PATH}/replay", {**request, **batch})
         replayed += result["replayed"]
+        letters += result.get("letters", ())
         if total <= _MAX_BATCH or replayed >= total or result["failures"] or not result["replayed"]:
-            return {**result, "replayed": replayed}
+            return {**result, "replayed": replayed, "letters": letters}
         output.info(f"{replayed} of {total} replayed")
 
 

@@ -278,7 +278,7 @@ def test_replay_permission_depends_on_content(kind, data, attributes, right):
     assert required_permission(event(kind, data, **attributes), again=True) == right
 
 
-@cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))
+@cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "no function"))
 def test_reply_names_subscribers(takers, named):
     meta = factories.meta(type="order.paid")
     assert replies.event_published(meta, takers).message == f"order.paid will be delivered to {named}"

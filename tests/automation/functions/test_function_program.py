@@ -10,10 +10,12 @@ from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
 from components.manifests.function import container, environment, knative_service, pod_labels, start_trigger
+from components.manifests.kaniko import executor_arguments
 from components.settings.functions import FunctionSettings
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.factories import NOW
+from tests.automation.functions.scenarios import Function, code, failed, start
 from tests.automation.tables import cases
 
 STATE = FunctionState(function=FunctionId("t1", "p1"))
@@ -151,3 +153,17 @@ def test_target_burst_capacity_is_set_only_on_request(capacity, annotation):
 def test_attempts_select_the_retries_and_the_subscriber_of_the_trigger(attempts, retries, is_relayed):
     spec = start_trigger(args(retry_attempts=attempts))["spec"]
     assert (spec.get("delivery", {}).get("retry"), "uri" in spec["subscriber"]) == (retries, is_relayed)
+
+
+@cases((0, {}), (500, {"sizeLimit": "500Mi"}), (2048, {"sizeLimit": "2Gi"}))
+def test_environment_limits_the_size_of_tmp(mib, empty_dir):
+    service = knative_service(args(replace(SETTINGS, functions=FunctionSettings(tmp_mib=mib))))
+    assert service["spec"]["template"]["spec"]["volumes"] == [{"name": "tmp", "emptyDir": empty_dir}]
+
+
+def test_no_cache_applies_to_one_build_and_its_retry():
+    first = Function(factories.running()).after(code("v2", force=True, no_cache=True))
+    retried = first.after(failed(), start(retry=True))
+    for function, ttl in ((first, "1s"), (retried, "1s"), (retried.after(code("v3")), "24h")):
+        state = function.state
+        assert f"--cache-ttl={ttl}" in executor_arguments(build_args(state, state.build, SETTINGS))
