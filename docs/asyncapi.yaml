@@ -671,6 +671,10 @@ components:
             enum:
             - 'true'
             - 'false'
+          ce-allownosubscribers:
+            enum:
+            - 'true'
+            - 'false'
           ce-planid:
             type: string
           traceparent:
