@@ -117,7 +117,7 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
 
 
 def describe_omitted_imports(folder: Path, files: Iterable[Path]) -> str:
-    """Return a warning if a function imports files of its parents, but no repository lets them be uploaded."""
+    """Return a warning if a function imports files of its parents, which only a repository includes."""
     folder = folder.resolve()
     if not folder.is_dir() or repository_of(folder):
         return ""

@@ -278,7 +278,8 @@ def test_filter_matches_the_source_that_a_function_has_in_production(start_dev):
         {
             "shop/function.yaml": "metadata: {namespace: acme}\nspec: {http: {}}",
             "shop/parser.py": "from kn_lambda import emit\ndef handler(request):\n    emit('order.paid', {})",
-            "mail/function.yaml": "spec: {on: [{type: order.paid, source: io.knative.lambda/lambda-acme-shop}]}",
+            "mail/function.yaml": "spec:\n on:\n - type: order.paid\n"
+            "   source: io.knative.lambda/lambda-acme-shop",
             "mail/parser.py": "def handler(order):\n    print('sent')",
         }
     )
