@@ -35,7 +35,7 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
             event, notes = apply_manifest(event, code)
         admission.admit(event, deps.settings)
     if promoted:
-        event = promotion.pin_revision(event, promoted.deployment)
+        event = promotion.pin_revision(event, promoted)
     return _resolve_secrets(event, deps), notes
 
 

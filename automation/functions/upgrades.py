@@ -42,7 +42,7 @@ def resolve_upgrade(event: FunctionDeploy, state: FunctionState) -> FunctionDepl
         event,
         meta=replace(event.meta, time=None),  # The revision orders it, so the sender's clock does not matter.
         upgrade=replace(upgrade, revision=original),
-        language=_find_language(running, state),
+        language=find_language(running, state),
         runtime=upgrade.runtime or running.spec.runtime or None,
         commit=_find_commit(running, state),
         managed_by=state.managed_by,
@@ -137,7 +137,7 @@ def _find_commit(running: Deployment, state: FunctionState) -> Commit | None:
     return next(filter(None, (state.author_of(each.number).commit for each in same_image)), None)
 
 
-def _find_language(running: Deployment, state: FunctionState) -> str | None:
+def find_language(running: Deployment, state: FunctionState) -> str | None:
     """Return the language of a revision's code, or None if it must be detected."""
     if running.handler == DOCKERFILE.manifest:
         return None

@@ -351,9 +351,9 @@ class _LiteralYamlReader:
 
     def _read_value(self, node: Any, key_path: _KeyPath) -> Any:
         tag = node.tag.removeprefix(_TAG)
-        if tag == "map":
+        if (tag, node.id) == ("map", "mapping"):
             return self._read_mapping(node, key_path)
-        if tag == "seq":
+        if (tag, node.id) == ("seq", "sequence"):
             return [self._read_item(item, (*key_path, index)) for index, item in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
             return self._read_scalar(tag, node.value, key_path, is_plain=not node.style)
@@ -372,7 +372,7 @@ class _LiteralYamlReader:
         merged: dict[str, Any] = {}
         for key, value in node.value:
             if key.tag == f"{_TAG}merge":
-                for part in value.value if value.tag == f"{_TAG}seq" else [value]:
+                for part in value.value if value.id == "sequence" else [value]:
                     inner = self._read_value(part, key_path)
                     merged = {**inner, **merged} if isinstance(inner, dict) else merged
             elif isinstance(key.value, str):

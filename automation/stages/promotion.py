@@ -14,7 +14,7 @@ from automation.builds.preparation import PreparedContext
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events import scan_policy
 from automation.events.model import FunctionDeploy
-from automation.functions import revisions
+from automation.functions import revisions, upgrades
 from automation.functions.inputs import CodeRequest, Promotion
 from automation.functions.state import Deployment, FunctionState
 from automation.functions.texts import abbreviate
@@ -50,13 +50,15 @@ def select_revision(event: FunctionDeploy, source: FunctionState, policy: ScanSe
     return Promotion(source=source, deployment=deployment)
 
 
-def pin_revision(event: FunctionDeploy, promoted: Deployment) -> FunctionDeploy:
-    """Return an event that names the selected revision. Without code, it also gets that one's handler."""
+def pin_revision(event: FunctionDeploy, promotion: Promotion) -> FunctionDeploy:
+    """Return an event that names a revision. Without code, it gets that one's handler and language."""
     assert event.promoted_from is not None
-    handler = (event.handler or promoted.spec.handler) if event.promotes_stored_code else event.handler
-    return replace(
-        event, promoted_from=replace(event.promoted_from, revision=promoted.number), handler=handler
-    )
+    promoted = promotion.deployment
+    event = replace(event, promoted_from=replace(event.promoted_from, revision=promoted.number))
+    if not event.promotes_stored_code:
+        return event
+    language = upgrades.find_language(promoted, promotion.source)
+    return replace(event, handler=event.handler or promoted.spec.handler, language=event.language or language)
 
 
 def _find_scan_problem(deployment: Deployment, source: FunctionState, policy: ScanSettings) -> str:

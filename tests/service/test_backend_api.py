@@ -159,6 +159,7 @@ async def test_unrequested_function_yaml_is_reported_even_without_a_build(world)
 
 INVALID_MANIFESTS = [
     ("spec:\n  colour: red", "function.yaml:2: spec.colour: unknown field"),
+    ("spec: !!map [a]", "unsupported tag"),
     ("spec: [", "not valid YAML"),
     (b"\xff\xff\xff", "save it as UTF-8"),
     ("functions: {other: {}}", "declares no function 'parser'"),
@@ -193,6 +194,16 @@ async def test_promotion_needs_neither_code_nor_revision(world):
     assert (promoted.image, promoted.handler) == (tested.image, tested.handler)
     assert (promoted.promoted_from.revision, world.state(NAME).build) == (1, None)
     assert (promoted.configuration.max_scale, promoted.configuration.timeout_seconds) == (100, None)
+
+
+async def test_promotion_keeps_the_selected_language(world):
+    source = await world.upload({"handler.py": handler(1), "index.js": "exports.handler = () => 1"}, STAGED)
+    await world.command(
+        "function.deploy", {"spec": {"source": source, "runtime": {"language": "nodejs"}}}, STAGED
+    )
+    world.settle()
+
+    assert (await world.promote()).json()["image_uri"] == world.state(STAGED).deployment.image
 
 
 @pytest.mark.parametrize("ports", [{}, {"durable_port": 8081, "api_port": 8083}], ids=["local", "cluster"])
