@@ -272,11 +272,17 @@ class Client:
     ) -> dict[str, Any]:
         """Delete everything of a tenant in all stages, wait for that, and report what remains."""
         path = build_path("tenants", _check_id(tenant))
+        report = self._transport.request("DELETE", path, query={"dry_run": dry_run and "true"}).json()
+        if dry_run:
+            return _to_plain(report)
         for _ in _poll(timeout):
-            response = self._transport.request("DELETE", path, query={"dry_run": dry_run and "true"})
-            if response.status == 200:
-                return _to_plain(response.json())
-            if plans := response.json()["pending_approvals"]:
+            # Only a dry run is repeated, because a deletion would start again after its rejection.
+            progress = self._transport.request("DELETE", path, query={"dry_run": "true"}).json()
+            if progress["state"] == "deleted":
+                return _to_plain(progress | {"functions": report["functions"]})
+            if progress["state"] != "deleting":
+                raise InvalidRequest(f"tenant {tenant} is {progress['state']}: its deletion was not approved")
+            if plans := progress["pending_approvals"]:
                 raise Pending(f"the deletion is pending approval: {', '.join(plans)}", id=tenant)
         raise Pending(f"tenant {tenant} is still being deleted", id=tenant)
 

@@ -83,6 +83,20 @@ def test_ready_phase_is_not_an_outcome(plane, state):
     assert (raised.value.id, len(plane.requests)) == ("event-1", 4 if state == "in_progress" else 1)
 
 
+@pytest.mark.parametrize(
+    ("state", "plans", "kind"), [("deleting", ["plan-1"], Pending), ("suspended", [], InvalidRequest)]
+)
+def test_gated_deletion_of_a_tenant_is_requested_once(plane, state, plans, kind):
+    deleting = {"state": "deleting", "pending_approvals": []}
+    ended = {"state": state, "pending_approvals": plans}
+    plane.answers = [Response(202, deleting), Response(200, deleting), Response(200, ended)]
+
+    with pytest.raises(kind):
+        plane.client.delete_tenant("acme")
+
+    assert [request.query.get("dry_run") for request in plane.requests] == [None, "true", "true"]
+
+
 def test_invalid_argument_sends_nothing(plane, tmp_path):
     client = plane.client
     for call in (
