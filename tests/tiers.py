@@ -1,6 +1,6 @@
 """A pytest plugin that puts every test into exactly one tier, and selects tiers with `--tier`.
 
-A tier says when a test runs: see "Test tiers" in CONTRIBUTING.md. It follows only from the test's path and
+A tier says when a test runs: see docs/contributing/tests.md. It follows only from the test's path and
 markers, so it is the same on every machine.
 """
 

@@ -7,7 +7,9 @@ import pytest
 from tests.docs.pages import ROOT, blocks, code_spans, first_cells, read_page, section
 
 README = (ROOT / "README.md").read_text()
-CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text()
+CONTRIBUTING = "\n".join(
+    page.read_text() for page in (ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/contributing/*.md"))
+)
 ARCHITECTURE = read_page("reference/architecture.md")
 FOLDERS = first_cells(section(CONTRIBUTING, "## Repository layout"))
 

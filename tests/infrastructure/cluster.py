@@ -1,7 +1,7 @@
 """Runs a Kubernetes cluster for tests on this machine, without a container engine.
 
 Programs, state and logs are in $KUBE_TESTCLUSTER_HOME (default: ~/.cache/kube-testcluster).
-See "Test cluster" in CONTRIBUTING.md.
+See "Test cluster" in docs/contributing/test-infrastructure.md.
 """
 
 import argparse
