@@ -77,6 +77,7 @@ nav:
       - operations/networking.md
       - operations/maintenance.md
       - operations/upgrade.md
+      - operations/upgrade-notes.md
       - operations/runtime-upgrades.md
       - operations/clusters.md
       - operations/operators.md
