@@ -6,7 +6,7 @@ import datetime
 import logging
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable
 from typing import Final
 
 from starlette.applications import Starlette
@@ -33,6 +33,7 @@ from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_event import parse_http_event
+from automation.events.model import ResponseEvent
 from service.auth.sessions import Sessions
 from service.auth.tokens import Tokens
 from service.dead_letters import rest
@@ -113,7 +114,7 @@ def create_app(settings: Settings) -> Starlette:
     manager = DeadLetterManager(sessions, settings.rules, metrics)
 
     async def store(request: Request) -> Response:
-        """Return 202 once the event is stored and reported. A body would be treated as a reply event."""
+        """Return 202 once the event is stored. A body is treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             # Parsed in this process, because the container has no memory for a worker process.
             dead_letter = extract_rejected_event(
@@ -124,21 +125,17 @@ def create_app(settings: Settings) -> Starlette:
             message = to_stored_message(
                 dead_letter, retries=settings.retries, most_replays=max_replays, now=now
             )
-            deadline = time.monotonic() + settings.patience_seconds
-            await _send_with_retries(letters.put, message, deadline)
-            # If this fails, the sender repeats the dead letter. In the other order, it could be lost.
+            await _put_with_retries(letters, message, settings.patience_seconds)
             outcome = build_outcome(
                 message, now, most_replays=max_replays, has_automatic_replay=bool(settings.replay_seconds)
             )
-            if outcome:
-                await _send_with_retries(letters.publish, outcome_message(outcome, now), deadline)
         if replay_count(dead_letter.attributes) >= max_replays:
             metrics.poison.inc()
         metrics.letters.labels(reason_of_failure(dead_letter.attributes)).inc()
         metrics.causes.labels(cause_of(dead_letter.attributes)).inc()
         if (age := dead_letter.age_seconds(now)) is not None:
             metrics.age.observe(age)
-        return Response(status_code=202)
+        return await _publish_outcome(letters, outcome, now) if outcome else Response(status_code=202)
 
     async def scrape(request: Request) -> Response:
         waiting = poison = math.nan
@@ -194,19 +191,32 @@ async def _check_readiness(letters: DeadLetterStore) -> dict[str, str]:
     return {"rabbitmq": "ok"}
 
 
-async def _send_with_retries(
-    send: Callable[[AmqpMessage], Awaitable[None]], message: AmqpMessage, deadline: float
-) -> None:
-    """Send a message to RabbitMQ. At the deadline the error is raised, and the sender redelivers."""
-    delay = INITIAL_BACKOFF_SECONDS
+async def _put_with_retries(letters: DeadLetterStore, message: AmqpMessage, retry_seconds: float) -> None:
+    """Store a dead letter. After `retry_seconds` the error is raised, and the sender redelivers."""
+    deadline, delay = time.monotonic() + retry_seconds, INITIAL_BACKOFF_SECONDS
     while True:
         try:
-            return await send(message)
+            return await letters.put(message)
         except (DeadLetterQueueFull, DeadLetterStoreUnavailable):
             if time.monotonic() + delay > deadline:
                 raise
         await asyncio.sleep(delay)
         delay = min(2 * delay, MAX_BACKOFF_SECONDS)
+
+
+async def _publish_outcome(
+    letters: DeadLetterStore, outcome: ResponseEvent, now: datetime.datetime
+) -> Response:
+    """Publish an outcome, or else reply with it, so that the Broker's dispatcher publishes it.
+
+    After an error, the sender would store the dead letter again.
+    """
+    try:
+        await letters.publish(outcome_message(outcome, now))
+    except DependencyUnavailable as error:
+        logger.warning("failed to publish an outcome; replying with it", extra=fields(error=error.message))
+        return Response(outcome.body, 202, outcome.headers)
+    return Response(status_code=202)
 
 
 async def run_replay_schedule(manager: DeadLetterManager, metrics: Metrics, interval_seconds: float) -> None:

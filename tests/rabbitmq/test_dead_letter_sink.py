@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from components.manifests import rabbitmq_topology
+from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, PASSWORD
 from tests.rabbitmq.sinks import LETTER, Forked, spawn
 from tests.waiting import eventually
@@ -135,6 +136,19 @@ def test_full_queue_delays_then_returns_503(start, small_queue, waiting):
     assert response.elapsed.total_seconds() > 0.2
     assert "the dead-letter queue in RabbitMQ is full" in response.json()["error"]
     assert len(waiting()) == stored
+
+
+def test_outcome_that_cannot_be_published_is_the_reply(start, waiting):
+    invocation = {
+        "ce-type": START_EVENT,
+        "ce-subject": "pay",
+        "ce-knativeerrordest": "http://lambda-acme-pay",
+    }
+
+    response = start(TARGET_EXCHANGE="missing").post(LETTER | invocation)
+
+    assert (response.status_code, response.headers["ce-type"]) == (202, "io.knative.lambda.response.error")
+    assert len(waiting()) == 1
 
 
 def test_waits_for_queue_capacity(rabbit, vhost, start, small_queue):
