@@ -67,7 +67,7 @@ def _run_session(folder, backend_url, **variables):
         service_environment=variables,
         dead_letter_api=not variables,
         configuration=stack_configuration.load(
-            {"outcomeCallbackUri": backend_url, "outcomeCallbackKey": CALLBACK_KEY}
+            {"outcomeCallbackUri": backend_url, "outcomeCallbackKey": CALLBACK_KEY} if backend_url else {}
         ),
     )
 
@@ -88,7 +88,7 @@ def _run_session(folder, backend_url, **variables):
 
 
 @contextlib.contextmanager
-def emulator(folder, request, backend_url):
+def emulator(folder, request, backend_url=""):
     with _run_session(folder, backend_url) as (session, api, list_objects):
         yield Platform(
             api,
@@ -100,7 +100,7 @@ def emulator(folder, request, backend_url):
 
 
 @contextlib.contextmanager
-def amqp(folder, request, backend_url, **replay_variables):
+def amqp(folder, request, backend_url="", **replay_variables):
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
@@ -134,7 +134,7 @@ def amqp(folder, request, backend_url, **replay_variables):
 
 
 @contextlib.contextmanager
-def triggers(folder, request, backend_url):
+def triggers(folder, request, backend_url=""):
     if not os.environ.get(PROGRAMS):
         pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
     rabbit = request.getfixturevalue("rabbit")

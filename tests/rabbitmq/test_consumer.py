@@ -241,7 +241,9 @@ def test_checks_responses_of_isolated_functions(consume, publish, subscriber, lo
     assert (stored["ce-id"], stored["ce-knativeerrorcode"]) == ("e-2", "403")
     assert headers["ce-thirdpartyid"] == "acme"
     eventually(lambda: look[0]() == 0)
-    assert sorted(name for name, *_ in subscriber.seen) == ["e-1", "e-2", "r-1"]
+    (outcome,) = eventually(lambda: [each for _, _, each, _ in subscriber.seen if "ce-willreplay" in each])
+    assert (outcome["ce-causationid"], outcome["ce-willreplay"]) == ("e-2", "false")
+    assert sorted(name for name, *_ in subscriber.seen if name != outcome["ce-id"]) == ["e-1", "e-2", "r-1"]
 
 
 def test_function_failure_alone_causes_dead_letter(consume, publish, subscriber, look):

@@ -119,7 +119,7 @@ def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, 
 
     (dead_letter,) = eventually(look[1])
     assert dead_letter["properties"]["headers"]["x-death-count"] == 1
-    assert len(subscriber.seen) == 2, "the second consumer knew of the first attempt"
+    assert subscriber.paths.count(path("f")) == 2, "the second consumer knew of the first attempt"
     assert not [name for _, _, headers, _ in subscriber.seen for name in headers if name.startswith("x-")]
 
 
