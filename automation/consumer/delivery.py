@@ -117,9 +117,8 @@ class Deliveries:
             self.settings.expire(destination.settings_url)
             if target.attempts == 1:
                 response = forbid_retries(response)
-            if is_retryable_status(response.status) and progress.retries < self._max_retries(
-                target, response
-            ):
+            max_retries = self._max_retries(target, response)
+            if is_retryable_status(response.status) and progress.retries < max_retries:
                 retries = progress.retries + 1
                 copy = self.copy(message, target, progress._replace(retries=retries))
                 delay = self._config.backoff_seconds(retries)

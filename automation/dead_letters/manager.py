@@ -335,10 +335,9 @@ class DeadLetterManager:
         return report
 
     def _is_due(self, stored: DeadLetterInfo, now: datetime.datetime) -> bool:
-        is_eligible = stored.category == TRANSIENT and not (
-            stored.is_overflow or stored.id in self._failed_ids
-        )
-        return is_eligible and stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
+        if stored.category != TRANSIENT or stored.is_overflow or stored.id in self._failed_ids:
+            return False
+        return stored.age_seconds(now) >= self._policy.wait_seconds(stored.replays)
 
     async def _replay_more(
         self, catch_up: CatchUp, now: datetime.datetime, admit: Admit, report: ReplayReport

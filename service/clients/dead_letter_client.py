@@ -191,9 +191,8 @@ class DeadLetterGateway:
         The recorded error then comes from a proxy, which saw only a broken connection.
         """
         receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
-        is_interrupted = letter.get("cause") == SUBSCRIBER_DOWN or INTERRUPTED in (
-            letter.get("error_data") or ""
-        )
+        error = letter.get("error_data") or ""
+        is_interrupted = letter.get("cause") == SUBSCRIBER_DOWN or INTERRUPTED in error
         if not (is_interrupted and receiver and timestamp):
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
