@@ -1,15 +1,14 @@
 """Reads the top-level names of a project's Python modules from their syntax trees. No code is run."""
 
 import ast
-import contextlib
 import posixpath
 import re
-import warnings
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from automation.source.code import Code
 from automation.source.handler_files import strip_python_literals
+from kn_common import python_syntax
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -178,11 +177,5 @@ def _parse(text: str) -> list[ast.stmt]:
 
 
 def _try_parse(text: str) -> list[ast.stmt] | None:
-    with contextlib.suppress(SyntaxError, ValueError, RecursionError, MemoryError):
-        return ast.parse(text, _FILE_NAME).body
-    return None
-
-
-_FILE_NAME: Final = "<function source>"
-# The parser warns about invalid escape sequences, which do not concern this process.
-warnings.filterwarnings("ignore", module=_FILE_NAME)
+    module = python_syntax.try_parse(text)
+    return module.body if module else None

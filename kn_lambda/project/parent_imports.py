@@ -18,7 +18,7 @@ from automation.source.go_files import imports_of, module_path
 from automation.source.handler_files import is_support_file
 from automation.source.manifest_files import InvalidManifest
 from automation.source.typescript import IMPORT, TYPE_IMPORT
-from kn_common import textfiles
+from kn_common import python_syntax, textfiles
 from kn_common.textfiles import json_comments
 from kn_lambda.project.function_folders import PROJECT_FILES
 from kn_lambda.project.package_json import (
@@ -208,9 +208,7 @@ def _find_module(directory: Path, name: str) -> Path | None:
 
 def _python_imports(text: str) -> Iterator[tuple[str, bool]]:
     """Yield each non-standard module that a file imports, and whether the import is required."""
-    try:
-        tree = ast.parse(text)
-    except (SyntaxError, ValueError, RecursionError):
+    if (tree := python_syntax.try_parse(text)) is None:
         return  # The control plane or the function reports the error.
     try_blocks = [
         node
