@@ -105,6 +105,7 @@ async def test_dead_letter_page_is_its_run_page(client, world, program):
             program.refusing = False
             await client.post(f"{run}/retry")
         else:
+            assert_shows(page, "Its event is in the dead-letter queue")
             await submit_confirmation(client, await follow(client, page, "Discard"))
         assert (len(program.sent), event_id in remaining_ids(program)) == (action == "retry", False)
 
