@@ -19,6 +19,7 @@ from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from kn_common.system import REAL
 from service.http.request_body import LINGER_SECONDS
+from tests.automation.fakes import Pods
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
@@ -158,15 +159,17 @@ async def test_slow_broker_does_not_delay_response(world):
     await eventually_async(lambda: started(world) == ["mail"])
 
 
-async def test_functions_invoke_only_within_tenant(make):
+async def test_functions_invoke_only_within_tenant(make, monkeypatch):
+    pods = [("tp1", "functions"), ("tp1", "orders-db"), ("tp2", "functions")]
+    by_address = {
+        f"10.0.0.{number}": [
+            {"metadata": {"labels": function_labels(team, "orders", "function") | labels([connection])}}
+        ]
+        for number, (team, connection) in enumerate(pods, start=1)
+    }
+    monkeypatch.setattr(Pods, "pods", lambda self, function, address="": by_address.get(address, []))
     world = make(durable_port=8081, settings={"environment": "dev"})
     await world.deploy()
-    pods = [("tp1", "functions"), ("tp1", "orders-db"), ("tp2", "functions")]
-    world.pods.pods = lambda function, asked: [
-        {"metadata": {"labels": function_labels(team, "orders", "function") | labels([connection])}}
-        for number, (team, connection) in enumerate(pods, start=1)
-        if asked == f"10.0.0.{number}"
-    ]
     for address, port, path, body, status in [
         ("10.0.0.1", 8081, "tp1/p1", b'{"item": 1}', 200),
         ("::ffff:10.0.0.1", 8081, "tp1/p1", b"1", 200),

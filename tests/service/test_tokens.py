@@ -115,6 +115,8 @@ async def test_logs_invalid_line_number_without_token(client, tokens, logged):
 async def test_token_requirements_match_openapi_document(client):
     for path, operations in json.loads(openapi.document_json())["paths"].items():
         for method in operations.keys() - {"parameters"}:
+            if {} in operations[method].get("security", ()):  # The port decides, as for invocations.
+                continue
             response = await client.request(method, re.sub(r"\{\w+\}", "x", path))
             is_rejected = (response.status_code, response.headers.get("www-authenticate")) == (401, "Bearer")
             assert is_rejected == ("security" in operations[method]), (method, path)
