@@ -168,24 +168,35 @@ def _fetch_trace(service: Service, run: RunJson, output: Output) -> TraceJson | 
 def logs(args: Namespace, output: Output) -> None:
     """Print the log of a run. With --follow, stream new lines until the run finishes."""
     with connect_service(args) as service:
-        path, has_explained = build_path("runs", args.run, "logs"), False
-        while True:
-            for kind, data, _ in service.stream_events(path, follow="true" if args.follow else ""):
-                if kind == "message":
-                    line = json.loads(data)
-                    if line.get("uncertain") and not has_explained:
-                        output.info(UNCERTAIN_NOTE)
-                        has_explained = True
-                    output.line(line, format_log_line(line, output))
-                if args.follow and _may_have_ended(kind, data):
-                    run = service.get_run(args.run)
-                    if run["state"] not in ACTIVE_STATES:
-                        output.info(
-                            f"the run has ended ({run['state']}); next: kn-lambda runs show {args.run}"
-                        )
-                        return
-            if not args.follow:
-                return
+        has_explained = False
+        for line in _follow_log(service, args.run, output) if args.follow else _read_log(service, args.run):
+            if line.get("uncertain") and not has_explained:
+                output.info(UNCERTAIN_NOTE)
+                has_explained = True
+            output.line(line, format_log_line(line, output))
+
+
+def _read_log(service: Service, run: str) -> Iterator[Any]:
+    events = service.stream_events(build_path("runs", run, "logs"))
+    return (json.loads(data) for kind, data, _ in events if kind == "message")
+
+
+def _follow_log(service: Service, run: str, output: Output) -> Iterator[Any]:
+    """Yield a run's lines until it ends. The stream can report that end before it has sent all of them."""
+    seen, state = set[int](), ""
+    while not state or state in ACTIVE_STATES:
+        for kind, data, _ in service.stream_events(build_path("runs", run, "logs"), follow="true"):
+            if kind == "message":
+                yield (line := json.loads(data))
+                seen.add(_hash_line(line))
+            if _may_have_ended(kind, data) and (state := service.get_run(run)["state"]) not in ACTIVE_STATES:
+                break
+    yield from (line for line in _read_log(service, run) if _hash_line(line) not in seen)
+    output.info(f"the run has ended ({state}); next: kn-lambda runs show {run}")
+
+
+def _hash_line(line: Mapping[str, Any]) -> int:
+    return hash((line.get("time"), line.get("text")))
 
 
 def cancel(args: Namespace, output: Output) -> None:

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from kn_lambda.api.client import Service
 from kn_lambda.errors import Exit
 from kn_lambda.terminal.output import Output
 from kn_lambda.views.run_formatting import format_log_line, format_run
@@ -233,3 +234,16 @@ def test_strict_check_fails_unless_every_run_continues(flag, verdict, status, cl
     verdicts = [{"verdict": verdict, "mixed_up": False}]
     server.handler = lambda _: json_response(count=1, revision=2, replayed=1, verdicts=verdicts)
     assert cli(f"runs check hello {flag}")[0] == status
+
+
+def test_following_a_run_prints_the_lines_that_come_after_its_end(cli, server, monkeypatch):
+    first, second = (
+        ("message", json.dumps({"time": "2026-01-01T00:00:00+00:00", "pod": "p", "text": text}), "")
+        for text in ("one", "two")
+    )
+    events = [first, ("state", '{"pods": 0}', ""), second]
+    monkeypatch.setattr(Service, "stream_events", lambda *_, **query: iter(events))
+    monkeypatch.setattr(Service, "get_run", lambda *_: {"state": "succeeded"})
+
+    _, out, _ = cli("runs logs abcdef12 --follow -o json")
+    assert [json.loads(line)["text"] for line in out.splitlines()] == ["one", "two"]
