@@ -40,7 +40,9 @@ def test_specification_is_valid(text, tmp_path):
 
 
 def test_inline_deployment_is_valid():
-    (command,) = [text for text in blocks(read_page("guides/deploy.md"), "sh") if text.startswith("curl ")]
+    (command,) = [
+        text for text in blocks(read_page("reference/deployments.md"), "sh") if text.startswith("curl ")
+    ]
     words = shlex.split(command)
 
     event = parse_command("function.deploy", json.loads(words[words.index("-d") + 1]))
