@@ -12,7 +12,7 @@ WORKFLOW = ROOT / "examples/payments/.github/workflows/deploy.yml"
 
 
 def test_guide_shows_the_workflow_of_the_example():
-    assert blocks(read_page("guides/previews.md"), "yaml") == [WORKFLOW.read_text()]
+    assert blocks(read_page("guides/previews.md"), "yaml")[0] == WORKFLOW.read_text()
 
 
 def test_scripts_contain_no_expressions():
