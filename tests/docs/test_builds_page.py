@@ -9,7 +9,7 @@ from components.settings.builds import EXECUTOR_IMAGE
 from monitor.failures import Reason
 from tests.docs.pages import read_page
 
-PAGE = read_page("guides/builds.md")
+PAGE = read_page("reference/builds.md")
 
 
 def cells(header):
