@@ -25,6 +25,7 @@ from tests.kn_lambda.cli_helpers import (
 )
 
 PAGE = (ROOT / "docs" / "guides" / "using-the-cli.md").read_text()
+PAGE += (ROOT / "docs" / "reference" / "cli-behavior.md").read_text()
 REFERENCE = (ROOT / "docs" / "reference" / "cli.md").read_text()
 GROUPS = {name.split()[0] for name in (*COMMANDS, *ALIASES)}
 IN_TABLES = [one for row in re.findall(r"(?m)^\| .+ \| (.+) \|$", PAGE) for one in row.split("`")[1::2]]
