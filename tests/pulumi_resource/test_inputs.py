@@ -177,7 +177,7 @@ def test_schema_classes_and_guide_agree():
     def snake_case(names):
         return {"".join(f"_{c.lower()}" if c.isupper() else c for c in name) for name in names}
 
-    function, guide = SCHEMA["resources"][FUNCTION_TYPE], read_page("guides/pulumi.md")
+    function, reference = SCHEMA["resources"][FUNCTION_TYPE], read_page("reference/pulumi.md")
 
     assert set(function["inputProperties"]) == set(INPUT_TYPES) == keywords(Function)
     assert snake_case(function["properties"]) == set(Function.__annotations__)
@@ -185,12 +185,12 @@ def test_schema_classes_and_guide_agree():
         set(SCHEMA["config"]["variables"]) == set(SCHEMA["provider"]["inputProperties"]) == set(CONFIG_KEYS)
     )
     assert snake_case(CONFIG_KEYS) == keywords(Provider)
-    assert first_cells(section(guide, "## Inputs and outputs")) == {
+    assert first_cells(section(reference, "## Inputs and outputs")) == {
         "id",
         *INPUT_TYPES,
         *Function.__annotations__,
     }
-    assert first_cells(section(guide, "## Connect to the control plane")) == {
+    assert first_cells(section(reference, "## Provider configuration")) == {
         f"kn-lambda:{key}" for key in CONFIG_KEYS
     }
 
