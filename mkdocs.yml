@@ -5,7 +5,7 @@ not_in_nav: /repository/
 theme:
   name: material
   font: false
-  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.sections, navigation.tabs, search.highlight]
 validation: {anchors: warn, omitted_files: warn, unrecognized_links: warn}
 markdown_extensions:
   - toc:
@@ -73,6 +73,7 @@ nav:
       - operations/tenants.md
       - operations/function-roles.md
       - operations/fair-sharing.md
+      - operations/cold-starts.md
       - operations/build-security.md
       - operations/networking.md
       - operations/maintenance.md
@@ -87,20 +88,49 @@ nav:
       - operations/disaster-recovery.md
       - operations/gitops.md
   - Reference:
-      - reference/function-yaml.md
-      - reference/cli.md
-      - reference/stack-keys.md
-      - reference/python-client.md
-      - reference/event-api.md
-      - reference/size-limits.md
-      - reference/event-types.md
-      - reference/routes.md
-      - reference/environment-variables.md
-      - reference/engine-cli.md
-      - reference/compatibility.md
-      - reference/performance.md
-      - reference/testing.md
-      - reference/architecture.md
+      - Configuration and commands:
+          - reference/function-yaml.md
+          - reference/cli.md
+          - reference/cli-behavior.md
+          - reference/stack-keys.md
+          - reference/environment-variables.md
+          - reference/engine-cli.md
+      - APIs:
+          - reference/python-client.md
+          - reference/event-api.md
+          - reference/event-types.md
+          - reference/routes.md
+          - reference/size-limits.md
+          - reference/pulumi.md
+          - reference/automation-api.md
+          - reference/notifi.md
+      - Functions:
+          - reference/handlers.md
+          - reference/web-functions.md
+          - reference/dockerfiles.md
+          - reference/public-functions.md
+          - reference/retries.md
+          - reference/secrets.md
+          - reference/scaling.md
+          - reference/custom-events.md
+          - reference/schedules.md
+          - reference/jobs.md
+          - reference/durable-functions.md
+      - Deployments:
+          - reference/local-development.md
+          - reference/deployments.md
+          - reference/builds.md
+          - reference/stages.md
+          - reference/releases.md
+          - reference/rollouts.md
+          - reference/approvals.md
+          - reference/replay-tests.md
+          - reference/console.md
+      - Project:
+          - reference/architecture.md
+          - reference/compatibility.md
+          - reference/performance.md
+          - reference/testing.md
   - Contribute:
       - repository/CONTRIBUTING.md
       - contributing/tests.md

@@ -59,7 +59,7 @@ class Spec:
     by_flag: frozenset = frozenset()
 
     def after(self, command):
-        """deploy.md: a flag outlives its deployment, and a setting that leaves function.yaml is reset."""
+        """deployments.md: a flag outlives its deployment, and a setting that leaves function.yaml is reset."""
         if command.is_prebuilt:  # builds.md: a prebuilt image has no runtime to select.
             command = Command(command.name, tuple(word for word in command.words if "runtime=" not in word))
         by_flag = self.by_flag - command.unset
@@ -255,7 +255,7 @@ class Function:
         getattr(self, f"_{command.name.replace('-', '_')}")(command)
 
     def select_base(self):
-        """deploy.md: a change builds on what runs, or on a build in progress that needs no replay test."""
+        """deployments.md: a change builds on what runs, or on a build in progress that needs no replay test."""
         if not self.newest:
             return self._build.spec if self._build else Spec()
         is_untested = self.is_building and (self._build.needs_test or self._environment.gate == "responses")
@@ -280,7 +280,7 @@ class Function:
         if self.newest and self.newest.spec.access != CLOSED and spec.access == CLOSED:
             self._is_withdrawn = True
         self._note_access(spec)
-        # deploy.md: a change that affects only the configuration needs no build.
+        # deployments.md: a change that affects only the configuration needs no build.
         has_image = spec.is_prebuilt or change.is_promoted
         self.is_building = not (has_image or (self.newest and spec.image == self.newest.spec.image))
         self._build = change if self.is_building else None
@@ -288,7 +288,7 @@ class Function:
             self._submit(change)
 
     def _configure(self, command):
-        """deploy.md: settings alone apply to the running code now, and to an unfinished build later."""
+        """deployments.md: settings alone apply to the running code now, and to an unfinished build later."""
         self.testing = self.blocked = None
         self._submit(replace(_request(self._running_spec, command), configuration=command))
 

@@ -5,6 +5,7 @@ that apply them. This module adds an example and a link to the guide for each fi
 """
 
 import json
+import posixpath
 import textwrap
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -165,18 +166,22 @@ FIELDS: Final = {
     "runtime.version": Field(
         _DETECTED,
         "runtime: {language: python, version: '3.12'}",
-        "builds.md#supported-languages-and-versions",
+        "../reference/builds.md#supported-languages-and-versions",
     ),
-    "runtime.handler": Field(_DETECTED, "runtime: {handler: shop.app.orders}", "builds.md#handler-detection"),
+    "runtime.handler": Field(
+        _DETECTED, "runtime: {handler: shop.app.orders}", "../reference/builds.md#handler-detection"
+    ),
     "runtime.command": Field(
         "the project's start command",
         "runtime: {command: 'gunicorn wsgi:application'}",
-        "web-functions.md#start-commands",
+        "../reference/web-functions.md#start-commands",
     ),
     "runtime.protocol": Field(
-        "`cloudevents` for a detected Dockerfile", "runtime: {protocol: lambda}", "dockerfiles.md#protocols"
+        "`cloudevents` for a detected Dockerfile",
+        "runtime: {protocol: lambda}",
+        "../reference/dockerfiles.md#protocols",
     ),
-    **_scalar("timeoutSeconds", "timeoutSeconds: 30", "errors-and-retries.md#timeouts"),
+    **_scalar("timeoutSeconds", "timeoutSeconds: 30", "../reference/retries.md#timeouts"),
     "env": Field(
         _NONE,
         "env: [{name: MODE, value: fast}, "
@@ -197,7 +202,11 @@ FIELDS: Final = {
     "scaling": Field("see the fields below", "scaling: {minReplicas: 1, maxReplicas: 5}"),
     **_scalar("scaling.minReplicas", "scaling: {minReplicas: 1}", "scaling.md#scale-to-zero-and-cold-starts"),
     **_scalar("scaling.maxReplicas", "scaling: {maxReplicas: 50}"),
-    **_scalar("scaling.containerConcurrency", "scaling: {containerConcurrency: 1}", "scaling.md#concurrency"),
+    **_scalar(
+        "scaling.containerConcurrency",
+        "scaling: {containerConcurrency: 1}",
+        "../reference/scaling.md#concurrency",
+    ),
     **_scalar("scaling.targetConcurrency", "scaling: {targetConcurrency: 5}"),
     **_scalar("scaling.scaleDownDelaySeconds", "scaling: {scaleDownDelaySeconds: 300}"),
     **_scalar(
@@ -210,18 +219,20 @@ FIELDS: Final = {
     **_scalar(
         "scaling.targetBurstCapacity",
         "scaling: {targetBurstCapacity: 0}",
-        "scaling.md#bypass-the-activator",
+        "../reference/scaling.md#bypass-the-activator",
         default="Knative's setting, 211 unless the cluster changes it",
     ),
     "http": Field("none; only a web application serves every request", "http: {}", "web-functions.md"),
     **_scalar("http.public", "http: {public: true}", "public-functions.md", default="`false`"),
     **_scalar(
-        "http.tokenFrom", "http: {public: true, tokenFrom: TOKEN}", "public-functions.md#authenticate-callers"
+        "http.tokenFrom",
+        "http: {public: true, tokenFrom: TOKEN}",
+        "../reference/public-functions.md#authenticate-callers",
     ),
     **_scalar(
         "http.signatureFrom",
         "http: {public: true, signatureFrom: WEBHOOK_KEY}",
-        "public-functions.md#signed-requests",
+        "../reference/public-functions.md#signed-requests",
     ),
     "retries": Field(
         "see the fields below",
@@ -242,13 +253,16 @@ FIELDS: Final = {
     "on[].filters": Field(_NONE, "'on': [{filters: [{suffix: {type: .paid}}, {cesql: EXISTS vip}]}]"),
     "eventing": Field(_NONE, "eventing: {triggers: [{filter: {attributes: {type: order.paid}}}]}"),
     "emits": Field(
-        _NONE, "emits: [invoice.created]", "custom-events.md#declare-published-event-types", ("answers",)
+        _NONE,
+        "emits: [invoice.created]",
+        "../reference/custom-events.md#declare-published-event-types",
+        ("answers",),
     ),
     "emits.types": Field(_REQUIRED, "emits: {types: [invoice.created]}"),
     "allowLoop": Field(
         "`false`",
         "emits: [page.requested], allowLoop: true",
-        "custom-events.md#loop-detection",
+        "../reference/custom-events.md#loop-detection",
         ("emits.allowLoop", "emits.mayCircle"),
     ),
     "schedules": Field(_NONE, _SCHEDULE, "schedules.md"),
@@ -321,16 +335,18 @@ FIELDS: Final = {
     "build.force": Field("`false`", "build: {force: true}", aliases=("forceRebuild",)),
     "build.noCache": Field("`false`", "build: {noCache: true}"),
     "source": Field(
-        "the folder that `kn-lambda deploy` uploads", _BUCKET, "deploy.md#deploy-without-the-cli"
+        "the folder that `kn-lambda deploy` uploads",
+        _BUCKET,
+        "../reference/deployments.md#deploy-without-the-cli",
     ),
     "source.useFunctionYaml": Field(
         "`false`", "source: {type: s3, s3: {bucket: code, key: shop/orders.zip}, useFunctionYaml: true}"
     ),
-    "source.s3": Field(_NONE, _BUCKET, "builds.md#source-code-in-a-bucket", ("minio",)),
+    "source.s3": Field(_NONE, _BUCKET, "../reference/builds.md#source-code-in-a-bucket", ("minio",)),
     "source.inline": Field(_NONE, _INLINE),
-    "source.stage": Field(_NONE, _STAGE, "releases.md#releases-without-the-cli"),
+    "source.stage": Field(_NONE, _STAGE, "../reference/releases.md#releases-without-the-cli"),
     "source.revision": Field(_NONE, _REVISION, "../operations/runtime-upgrades.md#upgrades-without-the-cli"),
-    "source.image": Field(_NONE, _IMAGE, "public-functions.md#prebuilt-images"),
+    "source.image": Field(_NONE, _IMAGE, "../reference/public-functions.md#prebuilt-images"),
 }
 """The fields under `spec` that have a heading, in the order of the page."""
 
@@ -414,7 +430,7 @@ def example_yaml(field: Field) -> str:
 def _format_guide_link(guide: str) -> str:
     page = ROOT / "docs" / "guides" / guide.partition("#")[0]
     title = page.read_text().partition("\n")[0].removeprefix("# ")
-    return f"See [{title}](../guides/{guide})."
+    return f"See [{title}]({posixpath.relpath(f'guides/{guide}', 'reference')})."
 
 
 def _render_field(path: str, field: Field, schema: Schema) -> Iterator[str]:

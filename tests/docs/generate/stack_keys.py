@@ -118,7 +118,7 @@ SECTIONS = (
     Section(
         "Cold starts",
         "function(KeepWarm|Limits|SafeToEvict|Tmp)",
-        "See [Reduce cold starts](../guides/scaling.md#reduce-cold-starts-in-an-environment) for their "
+        "See [Reduce cold starts](../operations/cold-starts.md#reduce-cold-starts-in-an-environment) for their "
         "cost and their limits.",
     ),
     Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Roles|Shared)"),
