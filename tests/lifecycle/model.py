@@ -59,7 +59,7 @@ class Spec:
     by_flag: frozenset = frozenset()
 
     def after(self, command):
-        """deployments.md: a flag outlives its deployment, and a setting that leaves function.yaml is reset."""
+        """deployments.md: a flag outlives its deployment; a setting that leaves function.yaml is reset."""
         if command.is_prebuilt:  # builds.md: a prebuilt image has no runtime to select.
             command = Command(command.name, tuple(word for word in command.words if "runtime=" not in word))
         by_flag = self.by_flag - command.unset
@@ -255,7 +255,7 @@ class Function:
         getattr(self, f"_{command.name.replace('-', '_')}")(command)
 
     def select_base(self):
-        """deployments.md: a change builds on what runs, or on a build in progress that needs no replay test."""
+        """deployments.md: a change builds on what runs, or on a build in progress without a replay test."""
         if not self.newest:
             return self._build.spec if self._build else Spec()
         is_untested = self.is_building and (self._build.needs_test or self._environment.gate == "responses")

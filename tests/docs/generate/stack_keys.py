@@ -118,7 +118,7 @@ SECTIONS = (
     Section(
         "Cold starts",
         "function(KeepWarm|Limits|SafeToEvict|Tmp)",
-        "See [Reduce cold starts](../operations/cold-starts.md#reduce-cold-starts-in-an-environment) for their "
+        "See [Reduce cold starts](../operations/cold-starts.md) for their "
         "cost and their limits.",
     ),
     Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Roles|Shared)"),
@@ -129,7 +129,7 @@ SECTIONS = (
     Section(
         "Builds",
         "build(?!Role)",
-        "See [Builds](../guides/builds.md) for private packages and code-only builds.",
+        "See [Builds](builds.md) for private packages and code-only builds.",
     ),
     Section("Vulnerability scans", "scan"),
     Section(
