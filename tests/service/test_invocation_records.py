@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs.lines import PodLine
@@ -22,7 +23,6 @@ from automation.settings import AutomationSettings
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels
-from local.control_plane import ClaimedIdentity
 from service.app import create_app
 from service.endpoints import record_endpoint
 from service.http.rate_limits import Rate
@@ -196,6 +196,7 @@ async def test_long_pod_name_is_matched_by_its_host_name(site, replica):
 
 
 async def test_environment_name_does_not_relax_pod_identity(site):
+    site.connect = partial(site.connect, pod_identity=Dependencies.pod_identity)
     site.reconfigure(environment="local")
     peer, lookups = Peer("127.0.0.1", "", "pod"), site.automation.lookups
 
@@ -205,7 +206,7 @@ async def test_environment_name_does_not_relax_pod_identity(site):
 
 
 async def test_local_platform_identifies_pods_by_name(site):
-    site.connect = partial(site.connect, pod_identity=ClaimedIdentity)
+    site.reconfigure(environment="local")
     replica = Replica(site)
     await replica.send("other", "127.0.0.1", failed=[site.failure("e1")])
 
