@@ -44,8 +44,6 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
             requester = requester if isinstance(request.event, BuildComplete) else _author(request)
         if requester:
             authors[deployment.number] = replace(requester, revision=deployment.number)
-            if state.release_attempt and state.release_attempt.release == requester.release:
-                state = replace(state, release_attempt=None)
     live_keys: set[int | str] = {earlier.number for earlier in state.previous}
     live_keys |= {deployment.number} if deployment else set()
     live_keys |= {build.build_id} if build else set()
@@ -54,6 +52,11 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
         for key, author in authors.items()
         if key in live_keys and (author.name or author.commit or author.release or author.upgrade)
     )
+    forgotten = (
+        author.release for key, author in authors.items() if author.revision and key not in live_keys
+    )
+    if state.release_attempt and state.release_attempt.release in forgotten:
+        state = replace(state, release_attempt=None)
     return state if retained == state.authors else replace(state, authors=retained)
 
 

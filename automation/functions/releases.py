@@ -35,12 +35,22 @@ class _Change:
 
 
 def list_releases(states: Iterable[FunctionState]) -> list[ReleaseJson]:
-    """Return the releases that have changed these functions, newest first."""
+    """Return the releases that have changed these functions, with the last one to be requested first."""
     by_release: dict[tuple[str, str], list[_Change]] = {}
-    changes = (change for state in states for change in _find_changes(state).values())
-    for change in sorted(changes, key=lambda change: change.at):
+    changes = (
+        (_find_request_time(change, state), change)
+        for state in states
+        for change in _find_changes(state).values()
+    )
+    for _, change in sorted(changes, key=lambda pair: pair[0]):
         by_release.setdefault((change.function.third_party_id, change.release.id), []).append(change)
     return [_describe_release(changes) for changes in reversed(by_release.values())]
+
+
+def _find_request_time(change: _Change, state: FunctionState) -> datetime.datetime:
+    """Return when a change was requested, if that is recorded. Its build can outlast a later release."""
+    last = state.release_attempt
+    return min(change.at, last.at) if last and last.release.id == change.release.id else change.at
 
 
 def merge_last_release(parts: Iterable[ReleaseJson]) -> ReleaseJson | None:
@@ -201,7 +211,7 @@ def _last_stable(earlier: FunctionState) -> Deployment | None:
 
 
 def _describe_release(changes: list[_Change]) -> ReleaseJson:
-    first = changes[0]
+    first = min(changes, key=lambda change: change.at)
     return {
         "id": first.release.id,
         "third_party_id": first.function.third_party_id,

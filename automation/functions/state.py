@@ -230,7 +230,7 @@ class Author:
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseAttempt:
-    """A release's change that has not led to a revision.
+    """A release's request for a change.
 
     It outlives its build or approval, so that a rollback of the latest release never selects an older one.
     """
@@ -586,7 +586,7 @@ class FunctionState:
     application: str = ""
     """ID of the application that declares the function. Empty if no deployment has named one."""
     release_attempt: ReleaseAttempt | None = None
-    """The last release that has requested a change, until it has led to a revision."""
+    """The last release that has requested a change, until its revision leaves the history."""
 
     @property
     def spec(self) -> Spec:

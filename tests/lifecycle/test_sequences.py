@@ -82,6 +82,7 @@ SEQUENCES = {
         "application --gate; release file:mail=v2; release file:api=v3; undo; undo",
         "application --gate; release file:api=v2; debug @api; approve; undo",
         "application; release file:api=v2 --no-wait; undo; debug @api; undo",
+        "application; release file:api=v2 file:mail=v2 --no-wait; release file:mail=gone; undo",
         "application; release file:secret=0; revoke; undo",
         "application; run; release file:secret=0; revoke",
         "application; release file:mail=crash --no-wait; step --no-wait; rotate",
