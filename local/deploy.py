@@ -20,6 +20,7 @@ from kn_lambda.terminal.output import Output
 from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector
 from local.emulator.addresses import NAMESPACE
 from local.event_recorder import EventRecorder, RecordedEvent
+from local.processes import ROOT
 from local.progress import Phase, Timeline
 
 LEGACY_TYPE_PREFIX = "network.notifi.lambda."
@@ -142,6 +143,8 @@ class Deployment:
             prepared = await _run_in_thread(
                 lambda: prepare_deployment(flags, service, output, announce=False)
             )
+            if folder.resolve().is_relative_to(ROOT / "examples"):  # Its commit is not the user's.
+                prepared.data.pop("commit", None)
             notes.append(f"{await self._client.put_code(folder, self.example.parser_id)} files")
         async with self._phase(Phase.START) as notes:
             reply = await _run_in_thread(lambda: prepared.send(service, flags))

@@ -323,10 +323,10 @@ def sent_by_platform(meta: EventMeta) -> Reply:
 
 def acknowledged(kind: str) -> Reply:
     """Acknowledge a notice."""
-    return Reply(
-        status="acknowledged",
-        message=f"{kind} was acknowledged; the control plane takes no action for this type",
-    )
+    message = f"{kind} was acknowledged; the control plane takes no action for this type"
+    if kind == "parser.start":
+        message += "; to run the function, send it to the Broker, or send invoke.async here"
+    return Reply(status="acknowledged", message=message)
 
 
 def event_published(meta: EventMeta, subscribers: Sequence[str]) -> Reply:

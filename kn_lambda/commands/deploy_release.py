@@ -295,9 +295,9 @@ class Release:
         if any("release" in reply and reply["status"] != "skipped" for reply in replies):
             self._is_recorded = not all(member.exit for member in changed) or self._is_listed(changed)
             if self._is_recorded:
-                self._output.info(
-                    f"release {self._id}\n  to undo it: kn-lambda rollback --release {self._id}"
-                )
+                self._output.info(f"release {self._id}")
+                if any(member.current for member in changed):  # A rollback leaves new functions as they are.
+                    self._output.info(f"  to undo it: kn-lambda rollback --release {self._id}")
         elif is_brief and replies and not any("release" in reply for reply in replies):
             self._output.warn("the control plane does not record releases; upgrade it to roll one back")
 
