@@ -18,7 +18,7 @@ from components.manifests.function import WEB
 from kn_common.interruptible_waits import wait_for_item
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
-from kn_lambda.config.settings import LOCAL_TENANT, resolve_context, resolve_stage
+from kn_lambda.config.settings import LOCAL_TENANT, TENANT_VARIABLE, resolve_context, resolve_stage
 from kn_lambda.dev.client import Target, build_invocation
 from kn_lambda.dev.debugging import Debugger, Terminal
 from kn_lambda.dev.ports import Ports
@@ -83,7 +83,7 @@ def _select_stage(args: Namespace) -> str:
 
 def _list_tenants(folders: Iterable[Path], args: Namespace) -> set[str]:
     """Return the tenants that `deploy` could select for these folders."""
-    tenants = {os.environ.get("KN_LAMBDA_TENANT"), LOCAL_TENANT}
+    tenants = {os.environ.get(TENANT_VARIABLE), LOCAL_TENANT}
     with contextlib.suppress(CommandError):
         tenants.add(resolve_context({"context": args.context}, os.environ)[1].get("third_party"))
     for folder in folders:

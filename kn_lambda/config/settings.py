@@ -20,6 +20,7 @@ from kn_lambda.config.local_platforms import LOCAL, REVIEWER, TOKENS
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
 
+TENANT_VARIABLE: Final = "KN_LAMBDA_TENANT"
 LOCAL_TENANT: Final = "demo"
 _VARIABLES: Final = ("server", "token", "third_party", "stage")
 _PADDING: Final = string.whitespace + "\N{NO-BREAK SPACE}\N{BYTE ORDER MARK}"
@@ -155,7 +156,7 @@ def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], fo
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
         ("environment", {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in _VARIABLES}),
-        ("environment", {"third_party": env.get("KN_LAMBDA_TENANT")}),
+        ("environment", {"third_party": env.get(TENANT_VARIABLE)}),
     ]
     if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))

@@ -37,7 +37,7 @@ def send_change(service: Service, kind: str, data: Any, args: Namespace, name: s
     reply = service.send(cloud_event).parse(ReplyJson)
     outcome = reply.get("reply", reply)
     if outcome["status"] == "skipped" and _OVERTAKEN in outcome["message"]:
-        hint = "run the command again; if that does not help, correct this machine's clock"
+        hint = "repeat the command; if that does not help, correct this machine's clock"
         raise CommandError(f"nothing was changed: {outcome['message']}", hint=hint)
     return reply
 

@@ -81,7 +81,7 @@ def test_quota_grows_with_build_and_scan_resources(options, of_build, times, pod
     ("keys", "pods"),
     [
         ({"rabbitmqManaged": "false"}, 75 + 3),  # dispatchers of refused and of all events, and a scan
-        ({"quotaPods": "7"}, 78 - 20 + 7 - 1),  # Trivy's registry is not allowed there
+        ({"quotaPods": "7"}, 78 - 20 + 7 - 1 + 3),  # that example has no scan, but outcome callbacks
         ({"gitopsEnabled": "true"}, 78 + 8),
         ({"eventingDelivery": "amqp"}, 20 + 5 + 2 + 2 + 2 + 1 + 10),  # service, sink, consumer and schedules
         ({"eventingDelivery": "amqp", "environment": "prd"}, 100 + 20 + 11 + 3 + 3 + 1 + 10),

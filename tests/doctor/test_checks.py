@@ -431,7 +431,7 @@ def test_operator_order_and_releases_match_docs(place, operator):
     label = _LABELS.get(operator.name, operator.name)
     row = next(line for line in page if line.startswith(f"| {label} |"))
     release = operator.release.removeprefix("knative-").removeprefix("v")
-    commands = " ".join((DOCS / "operations" / "monitoring.md").read_text().replace("\\\n", "").split())
+    commands = " ".join((DOCS / "operations" / "grafana.md").read_text().replace("\\\n", "").split())
 
     assert set(operator.after) <= {earlier.name for earlier in operators.OPERATORS[:place]}
     documented_release, caveat = re.match(r" ([\d.]+)(.*) ", row.split("|")[3]).groups()

@@ -315,6 +315,8 @@ def steps(monkeypatch, server):
     def handle(request):
         if request.method == "HEAD":
             return STORED
+        if "application=" in request.target:  # An earlier release does not know the parameter.
+            return json_response(400)
         if request.method == "GET":
             name = request.target.partition("?")[0].split("/")[3]
             return function_response({"broken": ABORTED, "first": after_ready(FIRST, 50)}.get(name, SECOND))

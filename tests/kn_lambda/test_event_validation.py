@@ -93,7 +93,8 @@ def test_fake_context_dev_and_the_platform_agree(event):
 
 
 @cases(
-    ({"total": decimal.Decimal(1)}, "it contains a Decimal at ['data']['total']"),
+    ({"total": 1j}, "it contains a complex at ['data']['total']"),
+    ({"total": decimal.Decimal(1)}, ""),
     (float("nan"), "not JSON-serializable"),
     (b"\x00", ""),
     ({"at": datetime.date(2026, 1, 31)}, ""),

@@ -28,6 +28,8 @@ PLACEHOLDER_HINTS = {
     "context set NAME --server URL --token-stdin",
     "deploy FOLDER --name 1",
     "deploy FOLDER --name 1 --force",
+    "deploy FOLDER --name 1 1",
+    "tenant set 1 --quota 1=LIMIT",
     "dev --run COMMAND",
     "dev 1 --run COMMAND",
     "env new [FOLDER]",

@@ -6,6 +6,7 @@ import pytest
 
 from kn_common.state_storage.folder import FileBackend
 from tests.automation.pulumi_stacks import run_pulumi
+from tests.lifecycle.applications import FIRST_COMMAND
 from tests.lifecycle.checker import play
 from tests.lifecycle.commands import parse, show
 from tests.lifecycle.test_sequences import SEQUENCES
@@ -40,7 +41,9 @@ class PulumiWorld(World):
 
 
 def test_sample_has_every_recorded_command():
-    recorded = {command.name for texts in SEQUENCES.values() for text in texts for command in parse(text)}
+    # The sequences of applications test the CLI, and have their own world.
+    texts = (text for group in SEQUENCES.values() for text in group if not text.startswith(FIRST_COMMAND))
+    recorded = {command.name for text in texts for command in parse(text)}
     assert recorded <= {command.name for text in SAMPLE for command in parse(text)}
 
 

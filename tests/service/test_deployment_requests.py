@@ -48,7 +48,9 @@ async def test_unchanged_release_reads_only_records_and_code(world, requests):
     assert "unchanged: 2 of 2" in (await world.kn("deploy .")).err
 
     # Each function's record is read by the CLI, the decision and the plan. Two lookups check the target.
-    assert Counter(requests) == {"stack.load": 2 * 3 + 2, "code.keys": 2, "code.read": 2}
+    functions = Counter({"stack.load": 2 * 3 + 2, "code.keys": 2, "code.read": 2})
+    list_of_members = Counter({"stack.iter_stacks": 1, "stack.load": 2, "objects.keys": 3})
+    assert Counter(requests) == functions + list_of_members
 
 
 async def test_new_code_checks_the_quota_once_for_each_object(world, requests):

@@ -182,9 +182,7 @@ async def test_promoted_image_is_upgraded_and_a_prebuilt_one_is_skipped(world):
         NEW,
         OLD,
     )
-    warning = containing(
-        f"warning: this promotion undoes the upgrade…{OLD} instead of {NEW}…being rolled out"
-    )
+    warning = containing(f"warning: this promotion undoes the upgrade…{OLD} instead of {NEW}")
     assert (await world.kn("deploy one --from-stage staging --no-wait")).err == warning
     assert report["two"]["reason"] == containing("prebuilt image")
     expiry = world.parts.stage_expiries.read("acme..staging")

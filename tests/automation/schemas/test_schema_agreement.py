@@ -100,7 +100,9 @@ def minimal_value(schema):
         return minimal_value(choices(schema)[0])
     if schema.get("type") == "object" or properties(schema):
         return {name: minimal_value(properties(schema)[name]) for name in sorted(required(schema))}
-    texts = [text for text in ("a", "a/b", "env.A", "0" * 8) if ecma(schema.get("pattern", "")).search(text)]
+    texts = [
+        text for text in ("a", "a/b", "env.A", "0" * 8, "all") if ecma(schema.get("pattern", "")).search(text)
+    ]
     by_type = {"integer": [schema.get("minimum", 1)], "boolean": [True], "array": [[]]}
     values = schema.get("examples") or schema.get("enum") or by_type.get(str(schema.get("type")), texts)
     assert values, f"give this schema an example: {schema}"

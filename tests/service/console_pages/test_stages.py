@@ -147,7 +147,7 @@ async def test_every_page_keeps_its_stage_in_the_navigation(mia, world):
         build,
     ):
         assert "<strong>pr-7</strong>" in (await mia.get(path)).text.partition("<nav")[0], path
-    assert len(tabs) == 8
+    assert len(tabs) == 9
     assert_shows(await follow(mia, start, "New function"), 'value="acme..pr-7/"')
     assert_shows(await mia.get("/console/stages?page=runs"), "/console/runs?third_party_id=globex&all=true")
 
