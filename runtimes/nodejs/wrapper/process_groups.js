@@ -7,6 +7,8 @@ const fs = require('node:fs');
 const path = require('node:path');
 const { setTimeout: sleep } = require('node:timers/promises');
 
+// Node.js's pipes are sockets. With one as its standard input, bash would run ~/.bashrc.
+const AFTER_GUARD = 'read -r _ <&3 && exec "$0" -c "$1" 3<&-';
 const GUARD = 'read -r _; kill -s KILL -- "-$0" 2>/dev/null';
 const POLL_MILLISECONDS = 20;
 
@@ -14,9 +16,11 @@ const POLL_MILLISECONDS = 20;
 class ProcessGroup {
   constructor(command, env) {
     const bash = env.PATH.split(path.delimiter).map((folder) => path.join(folder, 'bash')).find((file) => fs.existsSync(file));
-    this.shell = spawn(bash ?? '/bin/sh', ['-c', command], { env, stdio: ['ignore', 'inherit', 'inherit'], detached: true });
+    const shell = bash ?? '/bin/sh';
+    this.shell = spawn(shell, ['-c', AFTER_GUARD, shell, command], { env, stdio: ['ignore', 'inherit', 'inherit', 'pipe'], detached: true });
     this.id = this.shell.pid;
     this.guard = spawn('/bin/sh', ['-c', GUARD, String(this.id)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+    this.shell.stdio[3].on('error', () => {}).end('\n'); // the shell's exit is reported by itself
   }
 
   /** Return the IDs of the running processes. Without Linux's /proc, the group's ID stands for all. */

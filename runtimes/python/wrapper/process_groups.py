@@ -8,6 +8,8 @@ import subprocess
 import time
 from collections.abc import Mapping
 
+_AFTER_GUARD = 'read -r _ && exec "$0" -c "$1" </dev/null'
+"""Delays the command until its guard runs. A wrapper that is killed in between would leave it behind."""
 _GUARD = 'read -r _; kill -s KILL -- "-$0" 2>/dev/null'
 """Kills a group when the wrapper's pipe closes. It runs outside the group, which can then become empty."""
 _POLL_SECONDS = 0.02
@@ -20,12 +22,19 @@ class ProcessGroup:
         # Procfiles are written for bash. In dash, `source` and `[[` fail without ending the command.
         shell = shutil.which("bash") or "/bin/sh"
         self.shell = subprocess.Popen(
-            [shell, "-c", command], stdin=subprocess.DEVNULL, env=environ, start_new_session=True
+            [shell, "-c", _AFTER_GUARD, shell, command],
+            stdin=subprocess.PIPE,
+            bufsize=0,
+            env=environ,
+            start_new_session=True,
         )
         self.id = self.shell.pid
         self._guard = subprocess.Popen(
             ["/bin/sh", "-c", _GUARD, str(self.id)], stdin=subprocess.PIPE, start_new_session=True
         )
+        assert self.shell.stdin
+        with self.shell.stdin as pipe:
+            pipe.write(b"\n")
 
     def members(self) -> list[int]:
         """Return the IDs of the running processes. Without Linux's /proc, the group's ID stands for all."""
