@@ -195,11 +195,11 @@ class ApplicationWorld(RestHarness):
             self._version_of(each) for each in (state.serving, state.deployment) if each and each.ready_at
         }
 
-    def list_pending(self, name):
+    def list_pending(self, name, *, with_rollout=True):
         """Return the versions that can get traffic without another deployment."""
         state = self.state(name)
         build, test = state.build, state.replay_test
-        starting = state.rollout and state.rollout.is_starting and state.deployment
+        starting = with_rollout and state.rollout and state.rollout.is_starting and state.deployment
         changes = (starting, build and build.is_live and build, test and test.is_open and test.candidate)
         return {
             *map(self._version_of, filter(None, changes)),

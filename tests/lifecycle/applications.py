@@ -146,11 +146,18 @@ class _Checker:
         for name in NAMES if status == Exit.DONE else ():
             requested = {folder[name]} if name in folder else set()
             if requested:
-                expect("only the folder's code is pending", world.list_pending(name) - requested, set())
+                # A rollout that has begun continues until the folder's build has ended and replaces it.
+                is_building = command.has("--no-wait") and requested <= world.list_pending(name)
+                pending = world.list_pending(name, with_rollout=not is_building)
+                expect("only the folder's code is pending", pending - requested, set())
             if world.list_serving(name) != requested:
                 expect("the output names what it waits for", _names_wait(err, name), True)
-                may_differ = command.has("--no-wait") or not requested or requested < world.list_serving(name)
-                expect("the folder's code serves", may_differ and not command.has("--prune"), True)
+                is_unfinished = command.has("--no-wait") or requested < world.list_serving(name)
+                expect(
+                    "the folder's code serves",
+                    is_unfinished if requested else not command.has("--prune"),
+                    True,
+                )
             if requested and folder[name][0] != "crash":
                 self._requested[name] = folder[name]
 
