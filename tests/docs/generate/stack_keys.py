@@ -118,8 +118,7 @@ SECTIONS = (
     Section(
         "Cold starts",
         "function(KeepWarm|Limits|SafeToEvict|Tmp)",
-        "See [Reduce cold starts](../operations/cold-starts.md) for their "
-        "cost and their limits.",
+        "See [Reduce cold starts](../operations/cold-starts.md) for their cost and their limits.",
     ),
     Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Roles|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
