@@ -6,7 +6,7 @@ const CONSOLE = "service/console/static/**";
 
 export default [
   // Replay tests patch these functions by exact text.
-  { ignores: [".venv*/", ".local/", "tests/trials/functions/"] },
+  { ignores: [".venv*/", ".local/", "site/", "tests/trials/functions/"] },
   js.configs.recommended,
   // Handlers in examples and templates declare their parameters to show the signature.
   { files: ["examples/**", "service/console/starters/**"], rules: { "no-unused-vars": ["error", { args: "none" }] } },
