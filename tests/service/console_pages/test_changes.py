@@ -100,7 +100,7 @@ async def test_shows_and_rejects_pending_plan(ann, world):
     assert 'class="count"' not in (await ann.get("/console", headers={"sec-fetch-mode": "same-origin"})).text
     assert_shows(
         await ann.get("/console/plans"),
-        "globex/ reports Someone wants to delete it , 31 January "
+        "globex/ reports Someone wants to delete it , 31 January ",
         "deletes: the function (revision 1); cost: up to $33.67 per month less",
     )
     assert_shows(
