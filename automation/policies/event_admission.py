@@ -13,6 +13,7 @@ Quotas and approval gates judge the state that would result from an event, so th
 
 import contextlib
 import datetime
+import functools
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -41,6 +42,7 @@ from automation.functions.state import Deployment, FunctionState
 from automation.quotas.stage_expiries import Expiry
 from automation.settings import AutomationSettings
 from automation.stages.inventory import Stage, read_stages
+from automation.updates.event_processor import is_image_missing
 from components import stages
 
 
@@ -140,14 +142,15 @@ def _require_startable(state: FunctionState, target: Deployment, deps: Dependenc
     if state.is_newest(target):
         return
     problems = []
+    read_secret = functools.cache(deps.secret_storage.read)  # Most keys are in the same Secret.
     for variable in target.configuration.secrets:
         with contextlib.suppress(PlatformError):
-            if variable.key not in deps.secret_storage.read(variable.secret):
+            if variable.key not in read_secret(variable.secret):
                 command = texts.secret_set_command(str(state.function), variable.secret, variable.key)
                 remedy = f"store it with `kn-lambda {command}`" if command else f"add it to {variable.secret}"
                 problems.append(f"the secret {variable.key} no longer exists; {remedy}")
     with contextlib.suppress(PlatformError):
-        is_missing = deps.images.has_image(target.image) is False
+        is_missing = is_image_missing(target.image, deps.images)
         if is_missing and target.content_hash not in deps.revision_code.available(state.function):
             problems.append(f"its image is missing and cannot be rebuilt; push {target.image} again")
     if problems:
