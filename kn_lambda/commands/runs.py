@@ -240,9 +240,7 @@ def _retry_all(service: Service, args: Namespace, output: Output) -> int:
     runs = list(_fetch_runs(service, name, _MAX_SEARCHED))
     failed_runs = [run for run in reversed(runs) if (run["kind"], run["state"]) == ("call", "failed")]
     if len(runs) >= _MAX_SEARCHED:
-        output.warn(
-            f"only the last {len(runs)} runs are searched; for older events: kn-lambda dlq replay --all"
-        )
+        output.warn(f"only the last {len(runs)} runs are searched; for older events, see: kn-lambda dlq ls")
     description = (
         f"{len(failed_runs)} failed {'invocation' if len(failed_runs) == 1 else 'invocations'} of {name}"
     )
