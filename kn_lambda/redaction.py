@@ -21,7 +21,9 @@ def register_token(token: str) -> None:
 
 def redact(text: str) -> str:
     """Replace the tokens in a string."""
-    for token in (*_known_tokens, *os.environ.get("KN_LAMBDA_TOKEN", "").split()):
+    tokens = (*_known_tokens, *os.environ.get("KN_LAMBDA_TOKEN", "").split())
+    # If one token contains another, masking the shorter one first would leave the rest visible.
+    for token in sorted(tokens, key=len, reverse=True):
         if len(token) >= _MIN_LENGTH:
             text = text.replace(token, _MASK)
     return _CREATED_TOKEN.sub(_MASK, text)

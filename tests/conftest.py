@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from hypothesis import HealthCheck, settings
 
+from kn_lambda import redaction
 from tests import external_data
 from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
@@ -111,6 +112,14 @@ def no_waiting_for_the_disk() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(os, "fsync", lambda descriptor: None)
         yield
+
+
+@pytest.fixture(autouse=True)
+def forget_tokens() -> Iterator[None]:
+    """Keep the tokens that one test has used from being masked in the messages of later tests."""
+    count = len(redaction._known_tokens)
+    yield
+    del redaction._known_tokens[count:]
 
 
 @pytest.fixture

@@ -136,3 +136,11 @@ def test_program_can_have_modules_with_the_names_of_the_platforms_packages(tmp_p
     program = "import sys; path = [*sys.path]; from kn_lambda import *; assert sys.path == path"
 
     subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env={"PYTHONPATH": str(ROOT)}, check=True)
+
+
+def test_token_that_contains_another_is_masked_whole(plane):
+    client = Client(plane.url, token := f"outer-{TOKEN}")
+    plane.answers = [Response(400, {"error": f"bad {token}"})]
+
+    with pytest.raises(InvalidRequest, match=r"^bad \[token\]$"):
+        client.list_tenants()
