@@ -23,6 +23,8 @@ from typing import NamedTuple
 
 from local.emulator.builder.files import Difference, merge, transfer
 
+_MIN_RETENTION_SECONDS = 24 * 3600.0
+"""The usual time to live. A build with `--no-cache` has a short one, and must leave others' layers alone."""
 _PRUNE_GRACE_SECONDS = 3600.0
 """Extra time before an expired layer is removed: a builder may still be linking its files."""
 _LOCK_DIGITS = 3
@@ -107,7 +109,7 @@ class Cache:
 
     def prune(self) -> None:
         """Remove expired entries and leftovers of killed builders."""
-        cutoff = time.time() - self._ttl - _PRUNE_GRACE_SECONDS
+        cutoff = time.time() - max(self._ttl, _MIN_RETENTION_SECONDS) - _PRUNE_GRACE_SECONDS
         for entry in (*self._layers.iterdir(), *self._results.iterdir(), *self.work.iterdir()):
             with contextlib.suppress(FileNotFoundError):
                 if entry.stat().st_mtime < cutoff:

@@ -178,6 +178,16 @@ def test_layer_cache_expires_by_ttl_or_change(builder, monkeypatch):
     assert [build_markers(), build_markers()] == [ran, cached]
 
 
+def test_build_without_cache_keeps_the_layers_of_other_builds(builder, monkeypatch):
+    builder.build_image(builder.context(INSTALL, FILES), "--cache", "--cache-ttl=24h")
+    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 7200)
+
+    builder.build_image(builder.context(INSTALL.replace("A=1", "A=2"), FILES), "--cache", "--cache-ttl=1s")
+    builder.build_image(builder.context(INSTALL, FILES), "--cache", "--cache-ttl=24h")
+
+    assert "Using caching version of cmd: RUN cp" in builder.log
+
+
 def test_cached_layers_restore_all_changes(builder):
     steps = """COPY code ./
         RUN rm -r old && echo new > kept && ln -s kept link && mkdir -m 700 empty && echo one > d/made
