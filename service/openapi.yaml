@@ -1630,7 +1630,7 @@ components:
         correlation_id: {type: string}
         requested_at: {type: string, format: date-time}
         ended_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Maximum time to wait for a change, in seconds.'}
+        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Duration of the build, in seconds.'}
         reason: &reason
           anyOf: [{type: string}, {type: 'null'}]
           description: The failure class, such as `oom` or `dockerfile`, or one of `cancelled`, `superseded`, `deleted` and `lost`.
@@ -1671,7 +1671,7 @@ components:
         correlation_id: {type: string}
         requested_at: {type: string, format: date-time}
         ended_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
-        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Maximum time to wait for a change, in seconds.'}
+        duration: {anyOf: [{type: number}, {type: 'null'}], description: 'Duration of the build, in seconds.'}
         reason: *reason
         message: {anyOf: [{type: string}, {type: 'null'}]}
         exit_code: {anyOf: [{type: integer}, {type: 'null'}]}
@@ -2321,7 +2321,7 @@ components:
         attempts: {type: integer, description: Number of failed invocations for this event.}
         more: {type: integer, description: Number of other invocations that failed within the same few seconds and were not recorded.}
         began_at: {type: string, format: date-time}
-        ended_at: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time, description: 'When the run ended or, while it is in progress, when it last changed.'}
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
         cold_start: {anyOf: [{type: boolean}, {type: 'null'}], description: 'Whether the invocation waited for its instance to start. Null if unknown, and for Jobs and durable runs.'}
         startup: {anyOf: [{$ref: '#/components/schemas/Startup'}, {type: 'null'}], description: Null unless the invocation was a cold start. `duration_ms` excludes this wait.}

@@ -189,7 +189,7 @@ def reject_cycle(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -
 
 
 def _format_functions(functions: Iterable[FunctionId]) -> str:
-    return ", ".join(map(str, functions)) or "no function"
+    return ", ".join(map(str, functions)) or "no function that is already deployed"
 
 
 def _in_same_tenant(

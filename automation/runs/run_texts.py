@@ -32,15 +32,19 @@ def subject_of(run: RunJson) -> str:
 
 
 def title_of(run: RunJson, data: Any = None) -> str:
-    """Return a run's title: its event's subject, an ID in its data, or the event kind and time."""
+    """Return a run's title: its event's subject, or else the event's kind and time.
+
+    Lists have no event data. An ID in the data therefore extends their title, and does not replace it.
+    """
     if subject := subject_of(run):
         return subject
+    started_at = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
+    title = f"{event_of(run)} at {started_at:%H:%M:%S} UTC"
     for name in _TITLE_FIELDS if isinstance(data, Mapping) else ():
         if type(value := data.get(name)) in (str, int) and value != "":
-            noun = event_of(run) if name == "id" else "order"
-            return str(value) if str(value).startswith(noun) else f"{noun} {value}"
-    started_at = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
-    return f"{event_of(run)} at {started_at:%H:%M:%S} UTC"
+            noun = "" if name == "id" or str(value).startswith("order") else "order "
+            return f"{title} ({noun}{value})"
+    return title
 
 
 def event_of(run: RunJson) -> str:

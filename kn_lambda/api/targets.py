@@ -156,9 +156,9 @@ def _check_existence(service: Service, args: Namespace, tenant_id: str) -> list[
     tenant, stage = stages.split_tenant(tenant_id)
     # A token that is restricted to stages does not see the rest of its tenant.
     is_new_tenant = all(entry["tenant"] != tenant for entry in visible) and bool(visible or not stage)
-    if not existing:
+    if not existing and (stage or is_new_tenant):  # To its users, a tenant always has production.
         parts = [f"tenant {tenant}"] if is_new_tenant else []
-        parts += [f"stage {stage or stages.PRODUCTION}"] if stage or not is_new_tenant else []
+        parts += [f"stage {stage}"] if stage else []
         verb = "would create" if args.plan else "creates"
         _create_output(args).info(f"this command {verb} the new {' and the new '.join(parts)}")
     deployed = [entry for entry in visible if entry["functions"]]

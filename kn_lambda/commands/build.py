@@ -3,6 +3,7 @@
 import json
 import time
 from argparse import Namespace
+from typing import Final
 
 from automation.api_types.builds import BuildListJson, BuildOutcomeJson
 from components import stages
@@ -14,6 +15,9 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import folder_of, listed_stage, name_of
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
 from kn_lambda.terminal.output import Output, sanitize, sanitize_lines, table
+
+_ABORT_REASONS: Final = ("cancelled", "superseded", "deleted")
+"""The API reports these builds as failed, although nothing is wrong with their code."""
 
 
 def list_builds(args: Namespace, output: Output) -> None:
@@ -31,7 +35,7 @@ def list_builds(args: Namespace, output: Output) -> None:
         (
             build["build_id"],
             name_of(build),
-            build["status"],
+            build["reason"] if build.get("reason") in _ABORT_REASONS else build["status"],
             f"{build['duration']:.0f}s" if build["duration"] else "",
             output.age(build["requested_at"]),
             build["message"] or "",

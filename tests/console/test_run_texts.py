@@ -20,12 +20,12 @@ def test_title_falls_back_to_time():
 @pytest.mark.parametrize(
     ("data", "title"),
     [
-        ({"order": 37, "id": 1}, "order 37"),
-        ({"order": "order-37"}, "order-37"),
-        ({"id": "c9"}, "order.created c9"),
+        ({"order": 37, "id": 1}, "order.created at 11:55:00 UTC (order 37)"),
+        ({"order": "order-37"}, "order.created at 11:55:00 UTC (order-37)"),
+        ({"id": "c9"}, "order.created at 11:55:00 UTC (c9)"),
         ({"order": {"id": 1}, "id": ""}, "order.created at 11:55:00 UTC"),
         ([37], "order.created at 11:55:00 UTC"),
     ],
 )
-def test_title_falls_back_to_data(data, title):
+def test_data_extends_the_title(data, title):
     assert title_of(run(), data) == title

@@ -64,6 +64,7 @@ PENDING = HELLO | {"plan_id": "plan-1", "gates": ["cost"], "type": "t", "parked_
 PLANS = json_response(plans=[PENDING | {"summary": ["2 more instances"]}])
 BUILD = HELLO | {"build_id": "build-1", "status": "failed", "duration": 12.4, "requested_at": AT}
 BUILDS = json_response(builds=[BUILD | {"message": "no module tea"}])
+SUPERSEDED = json_response(builds=[BUILD | {"reason": "superseded", "message": None}])
 EVENT = {"source": "ci", "id": "e-1", "type": f"{COMMAND}service.update", "status": "done", "reason": ""}
 RUN = {"id": "f00", "event": {"source": "shop", "id": "e-2", "type": "order.paid"}, "state": "failed"}
 EVENTS = [json_response(events=[EVENT | {"handled_at": LATER}])]
@@ -84,6 +85,7 @@ DIFFERENCE = '--- a.py (revision 1)\n…\n same\n-old\n+new\n…\n-  "N": 1\n+  
 
 @cases(
     ("approve", [PLANS], "/plans", f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
+    ("build ls hello", [SUPERSEDED], f"/builds?{HELLO_QUERY}&limit=20", "…shop/hello  superseded  12s…"),
     ("build ls hello", [BUILDS], f"/builds?{HELLO_QUERY}&limit=20", f"…\nbuild-1  shop/hello  {FAILED}\n"),
     ("events hello", EVENTS, f"/runs?{HELLO_QUERY}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
     ("runs ls -A --grep vat", [page("runs", [])], "/runs?…text=vat…", ""),

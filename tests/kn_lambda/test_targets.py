@@ -230,3 +230,9 @@ def test_similar_names(name, other, is_similar):
 )
 def test_names_that_resemble_production(name, expected):
     assert resembles_production(name) == expected
+
+
+def test_production_is_not_a_new_stage(cli, platform):
+    del platform.functions["shop"]
+    status, _, err = cli(DEPLOY)
+    assert (status, "creates" in err) == (Exit.DONE, False)

@@ -108,7 +108,7 @@ def links(entry, mail_answers=()):
 ALWAYS = ["the published event paid triggers acme/mail"]
 SOMETIMES = ["the published event paid may trigger acme/mail, depending on its attributes"]
 NEVER = [
-    "the published event paid triggers no function",
+    "the published event paid triggers no function that is already deployed",
     "the filter of acme/mail does not match paid from the source io.knative.lambda/orders",
 ]
 

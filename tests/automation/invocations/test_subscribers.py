@@ -141,7 +141,7 @@ def test_plan_lists_related_subscribers():
     }
     returned_lines = [
         "the published event invoice.made triggers acme/c",
-        "the published event paper.out triggers no function",
+        "the published event paper.out triggers no function that is already deployed",
     ]
     assert event_routes.describe_routing(A, links) == ["order.paid also triggers acme/b", *returned_lines]
     assert "publish events with `emit`" in event_routes.describe_routing(A, links, serves_http=True)[-1]
