@@ -1926,7 +1926,7 @@ components:
       properties:
         id: {type: string}
         third_party_id: {type: string}
-        deployed_at: {type: string, format: date-time, description: The time of its first change.}
+        deployed_at: {type: string, format: date-time, description: When its first change was requested.}
         by: {anyOf: [{type: string}, {type: 'null'}]}
         commit: {anyOf: [{$ref: '#/components/schemas/Commit'}, {type: 'null'}]}
         functions:

@@ -19,6 +19,7 @@ from automation.functions.state import (
 
 MAX_REASON_CHARACTERS: Final = 256
 """Maximum recorded length of a sender's reason."""
+_MAX_RELEASE_ATTEMPTS: Final = 5
 
 
 def with_author(before: FunctionState, state: FunctionState, request: EventInput | None) -> FunctionState:
@@ -52,11 +53,12 @@ def with_author(before: FunctionState, state: FunctionState, request: EventInput
         for key, author in authors.items()
         if key in live_keys and (author.name or author.commit or author.release or author.upgrade)
     )
-    forgotten = (
+    forgotten = [
         author.release for key, author in authors.items() if author.revision and key not in live_keys
-    )
-    if state.release_attempt and state.release_attempt.release in forgotten:
-        state = replace(state, release_attempt=None)
+    ]
+    if forgotten:
+        attempts = tuple(each for each in state.release_attempts if each.release not in forgotten)
+        state = replace(state, release_attempts=attempts)
     return state if retained == state.authors else replace(state, authors=retained)
 
 
@@ -68,7 +70,14 @@ def with_release_attempt(state: FunctionState, request: EventInput, now: datetim
     attempt = ReleaseAttempt(
         release=author.release, event_id=request.event.meta.id, content_hash=code, by=author.name, at=now
     )
-    return replace(state, release_attempt=attempt)
+    # A release whose build a later one has joined has no revision, but its code can still get traffic.
+    known_code = {code, *(each.content_hash for each in (*state.deployments, state.build) if each)} - {""}
+    earlier = (
+        each
+        for each in state.release_attempts
+        if each.content_hash in known_code and each.release.id != attempt.release.id
+    )
+    return replace(state, release_attempts=(*earlier, attempt)[-_MAX_RELEASE_ATTEMPTS:])
 
 
 def author_of(state: FunctionState, request: EventInput) -> Author | None:

@@ -38,19 +38,19 @@ def list_releases(states: Iterable[FunctionState]) -> list[ReleaseJson]:
     """Return the releases that have changed these functions, with the last one to be requested first."""
     by_release: dict[tuple[str, str], list[_Change]] = {}
     changes = (
-        (_find_request_time(change, state), change)
+        replace(change, at=_find_request_time(change, state))
         for state in states
         for change in _find_changes(state).values()
     )
-    for _, change in sorted(changes, key=lambda pair: pair[0]):
+    for change in sorted(changes, key=lambda change: change.at):
         by_release.setdefault((change.function.third_party_id, change.release.id), []).append(change)
     return [_describe_release(changes) for changes in reversed(by_release.values())]
 
 
 def _find_request_time(change: _Change, state: FunctionState) -> datetime.datetime:
     """Return when a change was requested, if that is recorded. Its build can outlast a later release."""
-    last = state.release_attempt
-    return min(change.at, last.at) if last and last.release.id == change.release.id else change.at
+    requested = (each.at for each in state.release_attempts if each.release.id == change.release.id)
+    return min([change.at, *requested])
 
 
 def merge_last_release(parts: Iterable[ReleaseJson]) -> ReleaseJson | None:
@@ -103,7 +103,7 @@ def _find_changes(state: FunctionState) -> dict[str, _Change]:
 
 
 def _find_attempts(state: FunctionState) -> Iterator[_Change]:
-    """Yield the changes that have not led to a revision: the latest build, replay test and request."""
+    """Yield the changes that have not led to a revision: the latest build, replay test and requests."""
     build, test = state.build, state.replay_test
     attempts = []
     outcome: ChangeState
@@ -123,12 +123,14 @@ def _find_attempts(state: FunctionState) -> Iterator[_Change]:
                 "pending" if test.is_open else "cancelled",
             )
         )
-    if last := state.release_attempt:
-        is_pending = state.pending_approval and state.pending_approval.id == last.event_id
+    for request in state.release_attempts:
+        is_pending = state.pending_approval and state.pending_approval.id == request.event_id
         known = (author.release for author in (*state.authors, *(attempt[0] for attempt in attempts)))
-        if is_pending or last.release not in known:
-            author = Author(name=last.by, release=last.release)
-            attempts.append((author, last.content_hash, last.at, "pending" if is_pending else "cancelled"))
+        if is_pending or request.release not in known:
+            author = Author(name=request.by, release=request.release)
+            attempts.append(
+                (author, request.content_hash, request.at, "pending" if is_pending else "cancelled")
+            )
     for author, code, at, outcome in attempts:
         if author.release:
             # A rollback to the running revision cancels a build, and discards a replay test or an approval.

@@ -585,8 +585,8 @@ class FunctionState:
     """The tool that declares the function, according to the last deployment with code or an image."""
     application: str = ""
     """ID of the application that declares the function. Empty if no deployment has named one."""
-    release_attempt: ReleaseAttempt | None = None
-    """The last release that has requested a change, until its revision leaves the history."""
+    release_attempts: tuple[ReleaseAttempt, ...] = ()
+    """The latest requests of releases, oldest first. Each stays until its revision leaves the history."""
 
     @property
     def spec(self) -> Spec:

@@ -10,6 +10,7 @@ import pytest
 from automation.events.model import BuildComplete, FunctionId
 from automation.events.scan_policy import COMPLETE, Finding, Scan
 from automation.functions.inputs import ImageScanned
+from automation.functions.releases import merge_last_release
 from components.settings.approval_rules import GateSettings
 from components.settings.scan import ScanSettings
 from kn_lambda.commands import releases
@@ -451,3 +452,32 @@ async def test_scan_policy_applies_to_a_promotion(start):
         True,
         COMPLETE,
     )
+
+
+async def test_rollback_reports_a_build_that_a_later_release_has_joined(world, app):
+    await world.deploy_all()
+    write_files(app, {"one/handler.py": handler("bad"), "two/handler.py": handler("bad")})
+    await world.kn("deploy . --no-wait")
+    release = (await world.list_releases())[0]["id"]
+    write_files(app, {"two/handler.py": handler("fixed")})
+    await world.deploy_all()
+
+    result = await world.kn(f"rollback --release {release} --yes --no-wait", Exit.FAILED)
+
+    assert result.err == containing("kn-lambda rollback …one")
+
+
+async def test_function_list_has_the_last_release_despite_a_slow_build(world, app):
+    await world.deploy_all()
+    write_files(app, {"one/handler.py": handler("slow")})
+    await world.kn("deploy . --no-wait")
+    write_files(app, {"two/function.yaml": "spec: {timeoutSeconds: 9}", "three/handler.py": handler(3)})
+    await world.kn("deploy two three --no-wait")
+    world.clock.forward(seconds=60)
+    world.settle()
+
+    listed = json.loads((await world.kn("ls -o json")).out)
+
+    last = merge_last_release(function["last_release"] for function in listed)
+    assert [change["parser_id"] for change in last["functions"]] == ["three", "two"]
+    assert last == (await world.list_releases())[0]
