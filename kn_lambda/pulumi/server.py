@@ -157,9 +157,18 @@ class _Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
         `inputs` are recorded after a partial failure.
         """
+        has_status = False
+
+        def show_status(text: str) -> None:
+            nonlocal has_status
+            has_status = True
+            self._log(urn, True, text)
+
         try:
-            with progress.receiving(partial(self._log, urn, True), partial(self._log, urn, False)):
+            with progress.receiving(show_status, partial(self._log, urn, False)):
                 yield
+            if has_status:  # Pulumi would keep the last status on the line of the finished resource.
+                show_status("")
         except PartialFailure as failure:
             details = provider_pb2.ErrorResourceInitFailed(
                 id=failure.id, properties=to_struct(failure.outputs), reasons=failure.reasons, inputs=inputs

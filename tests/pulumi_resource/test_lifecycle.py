@@ -60,6 +60,17 @@ def test_preview_up_and_destroy(stack, kn, tenant):
     assert kn("get shop")["phase"] == "deleted"
 
 
+@both_command_lines
+def test_created_line_has_no_progress_message(stack):
+    stack.write(SHOP.format(""))
+
+    output = stack.run("up")
+
+    assert "the build" in output
+    (created,) = re.findall(r"Function +shop +created.*", output)
+    assert "build" not in created
+
+
 def test_unchanged_code_is_no_change(stack, kn):
     stack.write(SHOP.format(""))
     stack.run("up")
