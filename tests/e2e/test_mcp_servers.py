@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.kn_lambda.cli_helpers import containing, write_files
+from tests.kn_lambda.cli_helpers import ROOT, containing, write_files
 from tests.runtimes import versions
 from tests.waiting import eventually_async
 
@@ -26,6 +26,17 @@ async def instance() -> int:
     return os.getpid()
 """
 PRICES = "def handler(event):\n    return {'cents': {'tea': 350}[event['item']]}\n"
+CALL_UNFINISHED_RUN = """
+import asyncio, os
+import app, httpx2
+
+os.environ["FUNCTIONS_URL"] = "http://functions.test"
+accepted = httpx2.Response(202, json={"status": "accepted", "run_id": "3fa1b2c4"})
+app.functions = httpx2.AsyncClient(transport=httpx2.MockTransport(lambda request: accepted))
+result = asyncio.run(app.invoke("refund", {}))
+print(result.is_error, result.content[0].text)
+"""
+"""Uses a mock, because the control plane sends this reply only after it has waited 28 seconds for the run."""
 
 
 @pytest.fixture(scope="module")
@@ -113,3 +124,9 @@ async def test_gateway_offers_only_listed_functions_of_its_tenant(kn, deploy, tm
         assert [is_error for is_error, _ in results[4:]] == [True] * len(foreign), results
     assert "350" in (await kn(f"invoke rival/payout '{json.dumps(tea)}'")).out
     await kn("delete gateway tea-prices rival/payout --yes")
+
+
+async def test_gateway_reports_an_unfinished_durable_run(run_python):
+    template = ROOT / "service/console/starters/mcp-gateway"
+    output = await run_python("-B", "-c", CALL_UNFINISHED_RUN, cwd=template)
+    assert output == "False refund is still running as 3fa1b2c4; do not start it again\n"
