@@ -319,7 +319,8 @@ class Session:
         try:
             await asyncio.wait_for(child.wait(), _SHUTDOWN_TIMEOUT_SECONDS)
         except TimeoutError:
-            child.kill()
+            with contextlib.suppress(ProcessLookupError):
+                child.kill()
             await child.wait()
 
     @property
