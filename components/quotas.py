@@ -1,5 +1,6 @@
 """Quotas: resource limits of an environment's namespace."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import pulumi
@@ -38,16 +39,19 @@ class QuotasArgs:
     """Whether cert-manager may solve HTTP-01 challenges in the namespace."""
     isolated: bool = False
     """Whether build pods have a registry proxy."""
+    ready_after: Sequence[pulumi.Resource] = ()
+    """Resources that install Knative. If set, `up` then waits until the quota admits Knative Services."""
 
 
 class Quotas(BaseComponent):
     """A ResourceQuota, and a LimitRange with the container defaults that it requires."""
 
     quota_name: pulumi.Output[str]
+    limit_range: pulumi.Resource
 
     def __init__(self, name: str, args: QuotasArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Quotas", name, opts)
-        limits = self._add("limits", manifests.limit_range(args.namespace, args.executor))
+        self.limit_range = self._add("limits", manifests.limit_range(args.namespace, args.executor))
         quota = manifests.resource_quota(
             args.namespace,
             args.capacity,
@@ -61,6 +65,8 @@ class Quotas(BaseComponent):
             acme_solvers=args.acme_solvers,
             isolated=args.isolated,
         )
+        if args.ready_after:
+            quota["metadata"]["annotations"] = manifests.WAIT_UNTIL_COUNTED
         # With a quota alone, the API server would reject pods without limits.
-        self._add("quota", quota, [limits])
+        self._add("quota", quota, [self.limit_range, *args.ready_after])
         self._finish(quota_name=manifests.QUOTA)

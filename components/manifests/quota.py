@@ -36,6 +36,13 @@ _BROKER_PODS: Final = 2
 _FIXED_PODS: Final = _BROKER_PODS + 1
 """The Broker's pods and the RabbitmqSource's adapter."""
 
+WAIT_UNTIL_COUNTED: Final = {
+    "pulumi.com/waitFor": r"jsonpath={.status.used.count/services\.serving\.knative\.dev}",
+    "pulumi.com/timeoutSeconds": "600",
+}
+"""A quota rejects Knative Services until it has counted them. Its controller discovers new kinds every 30
+seconds, and a quota that is older than that discovery may wait five minutes for the next count."""
+
 
 def enlarge_capacity(
     capacity: Capacity, *, pods: int | None, warm_pods: int, millicores: int | None

@@ -21,6 +21,7 @@ _CONTROLLER_FLAGS = (
     "--controllers=*,-node-lifecycle-controller",  # The stand-in node sends no heartbeats.
     "--kube-api-qps=1000",  # Deleting a namespace takes a request for each kind.
     "--kube-api-burst=1000",
+    "--resource-quota-sync-period=5s",  # The stand-ins are ready before the controller discovers their kinds.
 )
 
 

@@ -9,6 +9,7 @@ from components.manifests.containers import Compute
 from components.manifests.scan import ScanArgs
 from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
+from engine.kubernetes.readiness.wait_for import conditions
 from tests.components.examples import BUILD, FUNCTION
 from tests.components.manifest_assertions import at, that
 from tests.components.pulumi_mocks import environment, environment_with
@@ -110,3 +111,14 @@ def test_limit_range_defaults_and_maximum():
               defaultRequest: {cpu: 25m, memory: 64Mi}
               max: {cpu: 4000m, memory: 4096Mi}
     """)
+
+
+def test_new_stack_waits_until_the_quota_counts_functions():
+    declared = environment(defaults="v0.4")
+    ((_, is_met),) = conditions(declared["quotas-quota"]["metadata"]["annotations"]["pulumi.com/waitFor"])
+
+    assert not is_met({"status": {"used": {"pods": "0"}}})
+    assert is_met({"status": {"used": {"count/services.serving.knative.dev": "0"}}})
+    assert "platform-backing-knative-serving" in declared.depends_on("platform-quotas-quota")
+    (build,) = declared.of_kind("Job")
+    assert "platform-quotas-quota" not in declared.depends_on(build)
