@@ -122,9 +122,9 @@ def test_iam_roles_trust_service_accounts(server: Server, production: Production
 
 
 def test_a_setting_updates_both_parts_in_place(production: Production) -> None:
-    """The lifecycle of contexts, the quota; and back."""
+    """The bucket's lifecycle, the control plane and the quota change, and change back."""
     assert production.up(storageContextDays="3", quotaPods="33") == {"update": 3}
-    assert production.up() == {"update": 2}
+    assert production.up() == {"update": 3}
 
 
 def test_manual_changes_are_detected_and_reverted(server: Server, production: Production) -> None:
