@@ -37,7 +37,7 @@ _FIXED_PODS: Final = _BROKER_PODS + 1
 """The Broker's pods and the RabbitmqSource's adapter."""
 
 WAIT_UNTIL_COUNTED: Final = {
-    "pulumi.com/waitFor": r"jsonpath={.status.used.count/services\.serving\.knative\.dev}",
+    "pulumi.com/waitFor": "jsonpath={.status.used['count/services.serving.knative.dev']}",
     "pulumi.com/timeoutSeconds": "600",
 }
 """A quota rejects Knative Services until it has counted them. Its controller discovers new kinds every 30
