@@ -24,6 +24,8 @@ _EVICTION_SHARE: Final = 0.15
 _DETAIL_SHARE: Final = 0.10
 _CODE_SHARE: Final = 0.05
 """The free shares of the volume below which old detail is deleted, and new detail and code are rejected."""
+_REPORT_DELAY_SECONDS: Final = 5 * REPORT_SECONDS
+"""How long a volume that was full may take to write its report again."""
 _MIN_AGE: Final = datetime.timedelta(minutes=10)
 _DETAIL: Final = (
     "logs/",
@@ -40,10 +42,12 @@ class StorageVolume:
         self._measure = measure
         self._recent = ExpiringCache[None, FreeSpace](REPORT_SECONDS, system)
         self._last = FreeSpace()
+        self._system = system
+        self._report_due_at = 0.0
 
     def read(self) -> FreeSpace:
         """Return the free space. Raises DependencyUnavailable."""
-        self._last = self._recent.get_or_load(None, self._measure)
+        self._last = self._recent.get_or_load(None, self._estimate)
         return self._last
 
     def describe_shortage(self) -> str:
@@ -61,6 +65,13 @@ class StorageVolume:
                 f"the storage's volume has no room for new code: {free}, and the rest is reserved for "
                 f"rollbacks and deletions; an operator must {REMEDY}"
             )
+
+    def _estimate(self) -> FreeSpace:
+        """Measure the volume. Without its report, a full one seems empty as soon as a single write fits."""
+        free, now = self._measure(), self._system.monotonic()
+        if not free.share:
+            self._report_due_at = now + _REPORT_DELAY_SECONDS
+        return self._last if free == FreeSpace() and now < self._report_due_at else free
 
 
 class Eviction:

@@ -61,6 +61,19 @@ def test_shortage_is_reported_before_anything_is_rejected():
         StorageVolume(lambda: FreeSpace(0.04, 1)).require_room_for_code()
 
 
+@pytest.mark.parametrize(
+    ("seconds", "measured", "has_room"),
+    [(3, FreeSpace(), False), (3, FreeSpace(0.5, 0.5), True), (11, FreeSpace(), True)],
+    ids=["report is still missing", "report is back", "storage never reports"],
+)
+def test_full_volume_waits_for_its_report(seconds, measured, has_room):
+    system = mock.MagicMock(monotonic=lambda: 0)
+    volume = StorageVolume(mock.Mock(side_effect=[FreeSpace(0, 0), measured]), system)
+    assert not volume.has_room_for_detail()
+    system.monotonic = lambda: seconds
+    assert volume.has_room_for_detail() == has_room
+
+
 @pytest.mark.parametrize(("expiry", "room", "left"), [(True, 2, "ab"), (True, -1, ""), (False, 2, "abcd")])
 async def test_oldest_detail_is_deleted_until_there_is_room(expiry, room, left, world):
     objects = world.parts.aging_objects
