@@ -47,7 +47,6 @@ class Quotas(BaseComponent):
     """A ResourceQuota, and a LimitRange with the container defaults that it requires."""
 
     quota_name: pulumi.Output[str]
-    limit_range: pulumi.Resource
 
     def __init__(self, name: str, args: QuotasArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Quotas", name, opts)
