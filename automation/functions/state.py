@@ -586,7 +586,7 @@ class FunctionState:
     application: str = ""
     """ID of the application that declares the function. Empty if no deployment has named one."""
     release_attempts: tuple[ReleaseAttempt, ...] = ()
-    """The latest requests of releases, oldest first. Each stays until its revision leaves the history."""
+    """The last request of a release, after a few earlier ones whose code the function still has."""
 
     @property
     def spec(self) -> Spec:
