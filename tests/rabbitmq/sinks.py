@@ -68,6 +68,9 @@ class Forked:
 
 
 def _run(module, environment, output, heartbeat_seconds):
+    # Linux gives a session its own share of the CPU, as it does a container. Without one, other tests would
+    # starve the low-priority process that parses large events.
+    os.setsid()
     for number in (1, 2):
         os.dup2(output.fileno(), number)
     os.environ.clear()
