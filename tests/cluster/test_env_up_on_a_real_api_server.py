@@ -1,5 +1,6 @@
 """`kn-lambda env up` on an empty API server. No pod runs. tests/knative_install tests a function."""
 
+import contextlib
 import os
 import signal
 import stat
@@ -33,10 +34,15 @@ class Workstation:
         context = active_context(Source(server.kubeconfig))
         self.first_flags = (f"--kube-context={context}", f"--config=operatorsMirror={mirror}")
 
+    @contextlib.contextmanager
     def start(self, *arguments):
         command = [sys.executable, "-m", "kn_lambda", "env", *arguments]
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.Popen(command, cwd=self.home, env=self.env, text=True, **streams)
+        with subprocess.Popen(command, cwd=self.home, env=self.env, text=True, **streams) as process:
+            try:
+                yield process
+            finally:
+                process.kill()  # A failed test would otherwise wait for the whole installation.
 
     def run(self, *arguments, status=0):
         with self.start(*arguments) as process:
