@@ -18,12 +18,6 @@ NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
 GET: Final = "kn-lambda {{ if $labels.name }}describe {{ $labels.name }}{{ else }}ls{{ end }}"
 """The command that diagnoses that function."""
-_TENANT: Final = '{{ reReplaceAll "([.][.]|/).*" "" $labels.name }}'
-_STAGE: Final = (
-    '{{ with $labels.name }}{{ if match "[.][.]" . }}{{ reReplaceAll ".*[.][.]|/.*" "" . }}'
-    "{{ else }}production{{ end }}{{ end }}"
-)
-"""Parts of a full name such as `acme..staging/api`. Prometheus omits a label that is empty."""
 _CONSOLE_PAGE: Final = "{{ with $labels.name }}functions/{{ . }}{{ else }}platform{{ end }}"
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -58,15 +52,13 @@ class Alert:
         """Return the rule in prometheus-operator's form."""
         return {
             "alert": self.name,
-            "expr": self.when,
+            "expr": _add_routing_labels(self.when) if NAME in self.summary else self.when,
             "for": self.lasts,
             "labels": {
                 "severity": self.severity,
                 "platform": "knative-lambda",
                 "environment": scope.environment,
                 "namespace": scope.namespace,  # kube-prometheus-stack groups and inhibits by it.
-                "tenant": _TENANT,
-                "stage": _STAGE,
             },
             "annotations": {
                 # Include the command in the summary, because pagers show little else.
@@ -75,3 +67,13 @@ class Alert:
                 **({"console_url": f"{scope.console_url}/{_CONSOLE_PAGE}"} if scope.console_url else {}),
             },
         }
+
+
+def _add_routing_labels(query: str) -> str:
+    """Add `tenant` and `stage` to the series that have a `name`, such as `acme..staging/api`.
+
+    Label templates cannot do that: if one expands to nothing, the series `ALERTS` gets its source text.
+    """
+    query = f'label_replace({query}, "tenant", "$1", "name", "(.+?)([.][.]|/).*")'
+    query = f'label_replace({query}, "stage", "production", "name", ".+")'
+    return f'label_replace({query}, "stage", "$1", "name", "[^/]+[.][.]([^/]+)/.*")'

@@ -8,7 +8,7 @@ from string import Template
 import pytest
 import yaml
 
-from components.manifests.observability.alert import Alert
+from components.manifests.observability.alert import NAME, Alert
 from components.manifests.observability.alerts.functions import several_fail
 from components.manifests.observability.prometheus_rules import groups
 from tests.components.examples import SCOPE
@@ -155,18 +155,17 @@ def test_suggested_grep_patterns_exist_in_source():
 )
 def test_alert_has_routing_labels_and_a_link(promtool, labels, page):
     scope = dataclasses.replace(SCOPE, console_url="https://lambda.test/console")
-    rule = Alert(name="Down", when="up", lasts="0m", summary="It is down.").rule(scope)
-    constant = {name: value for name, value in rule["labels"].items() if "{{" not in value}
-    annotations = rule["annotations"] | {"console_url": f"{scope.console_url}/{page}"}
+    rule = Alert(name="Down", when="up", lasts="0m", summary=f"Down: {NAME}").rule(scope)
+    name, labels = labels.get("name", ""), rule["labels"] | labels
+    annotations = {"summary": f"Down: {name}", "console_url": f"{scope.console_url}/{page}"}
     expected = {
         "alertname": "Down",
         "eval_time": "1m",
-        "exp_alerts": [{"exp_labels": constant | labels, "exp_annotations": annotations}],
+        "exp_alerts": [{"exp_labels": labels, "exp_annotations": rule["annotations"] | annotations}],
     }
-    promtool(
-        [rule],
-        promtool_case({f'up{{name="{labels.get("name", "")}"}}': "1x2"}) | {"alert_rule_test": [expected]},
-    )
+    series = f'ALERTS{{tenant="{labels.get("tenant", "")}",stage="{labels.get("stage", "")}"}}'
+    case = promtool_case({f'up{{name="{name}"}}': "1x2"}, (f"absent({series})", 1, {}))
+    promtool([rule], case | {"alert_rule_test": [expected]})
 
 
 def test_stages_of_one_function_are_no_widespread_failure(promtool):
