@@ -45,6 +45,7 @@ pytestmark = [
     pytest.mark.timeout(2400),
 ]
 
+NO_TASK_FAILS = "absent(knative_lambda_background_task_failing > 0)"
 REPLACED = "of-a-broker-that-was-replaced"
 THROWS = "def handler(event):\n    raise LookupError('no such order')\n"
 SLEEPS = "import time\ndef handler(event):\n    time.sleep(4)\n"
@@ -173,6 +174,8 @@ def outage(name: str) -> Fault:
     def fault(environment: Environment) -> Iterator[None]:
         with environment.around.unavailable(name):
             yield
+        # A task recovers with its next run. Until then, its alert could fire during the next test.
+        assert within(0, lambda: environment.prometheus.find(NO_TASK_FAILS))
 
     return fault
 
@@ -290,9 +293,13 @@ FAULTS = {
 ALSO_FIRING = {
     ERRORS: {(LETTERS, "")},
     "BuilderServiceDown": {(LETTERS, "")},
+    "RabbitMQDown": {("BackgroundTaskFailing", "")},
     "DependencyServiceDown": {(LETTERS, ""), ("DependencyServiceDown", "state")},
 }
-"""Alerts that also fire: failed events become dead letters, and the state shares the storage."""
+"""Alerts that may also fire.
+
+Failed events become dead letters, the task `alerts` sends to the Broker, and the state shares the storage.
+"""
 
 
 @pytest.mark.parametrize("name", FAULTS)
