@@ -87,13 +87,18 @@ def _find_pod(api: Any, namespace: str, name: str, service_port: int) -> tuple[s
     running = [pod for pod in pods if pod.status.phase == "Running" and not pod.metadata.deletion_timestamp]
     if not running:
         raise _NoTarget("unable to forward port because pod is not running")
-    pod = max(running, key=lambda pod: all(status.ready for status in pod.status.container_statuses or ()))
+    pod = max(running, key=_is_ready)
     named = {
         port.name: port.container_port for container in pod.spec.containers for port in container.ports or ()
     }
     if isinstance(target, str) and target not in named:
         raise _NoTarget(f"Pod '{pod.metadata.name}' does not have a named port '{target}'")
     return pod.metadata.name, named.get(target, target)
+
+
+def _is_ready(pod: Any) -> bool:
+    """Read the pod's condition. On a lost node, no kubelet updates the statuses of its containers."""
+    return any((each.type, each.status) == ("Ready", "True") for each in pod.status.conditions or ())
 
 
 def _relay(local: socket.socket, remote: Any, close: Callable[[], None]) -> None:

@@ -59,7 +59,8 @@ def _find_program() -> list[str]:
         f"import runpy, sys; sys.path.insert(0, {str(platform_code.ROOT)!r}); "
         "runpy.run_module('installer.port_forward', run_name='__main__')"
     )
-    return [sys.executable, "-P", "-c", script]
+    # The last lines of its output become an error message, which a library's warning would garble.
+    return [sys.executable, "-P", "-Wignore", "-c", script]
 
 
 class Tunnel:

@@ -10,18 +10,25 @@ from installer import port_forward
 from kn_lambda.api import port_forwarding
 
 
-def make_api(service_ports, pod_ports):
+def make_api(service_ports, pod_ports, readiness=("True",)):
     ports = [SimpleNamespace(port=port, target_port=name) for name, port in service_ports.items()]
     named = [SimpleNamespace(name=name, container_port=port) for name, port in pod_ports.items()]
     service = SimpleNamespace(spec=SimpleNamespace(ports=ports, selector={"app": "service"}))
-    pod = SimpleNamespace(
-        metadata=SimpleNamespace(name="pod-1", deletion_timestamp=None),
-        spec=SimpleNamespace(containers=[SimpleNamespace(ports=named)]),
-        status=SimpleNamespace(phase="Running", container_statuses=[]),
-    )
+    pods = [
+        SimpleNamespace(
+            metadata=SimpleNamespace(name=f"pod-{number}", deletion_timestamp=None),
+            spec=SimpleNamespace(containers=[SimpleNamespace(ports=named)]),
+            status=SimpleNamespace(
+                phase="Running",
+                conditions=[SimpleNamespace(type="Ready", status=status)],
+                container_statuses=[SimpleNamespace(ready=True)],
+            ),
+        )
+        for number, status in enumerate(readiness, 1)
+    ]
     return SimpleNamespace(
         read_namespaced_service=lambda *_, **__: service,
-        list_namespaced_pod=lambda *_, **__: SimpleNamespace(items=[pod]),
+        list_namespaced_pod=lambda *_, **__: SimpleNamespace(items=pods),
     )
 
 
@@ -30,6 +37,12 @@ def test_tunnel_of_the_cli_ends_at_the_api_port():
     target = port_forwarding._CONTROL_PLANE
 
     assert port_forward._find_pod(api, "own", target.service, target.port) == ("pod-1", API_HTTP)
+
+
+def test_avoids_the_pod_of_a_lost_node():
+    api = make_api({"http": 80}, {"http": 8080}, readiness=("False", "True", "Unknown"))
+
+    assert port_forward._find_pod(api, "own", "control-plane", 80) == ("pod-2", 8080)
 
 
 @pytest.mark.parametrize("service_ports", [{"http": 80}, {"http": 80, "api": API_HTTP}])
