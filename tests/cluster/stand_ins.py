@@ -138,6 +138,8 @@ def _list_knative_objects(kind: str, namespace: str) -> list[Manifest]:
         return [
             make_definition("eventing.knative.dev/v1", "Broker"),
             make_definition("eventing.knative.dev/v1", "Trigger"),
+            # eventing-rabbitmq's Broker controller runs with this account.
+            make_object("v1", "ServiceAccount", f"{namespace}/eventing-controller"),
             *(
                 make_deployment(f"{namespace}/{name}", "gcr.example/knative/eventing:1")
                 for name in ("eventing-controller", *AUTOSCALED_UNUSED_WORKLOADS)
