@@ -7,6 +7,7 @@ import ssl
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import TracebackType
 from typing import Any
@@ -134,6 +135,9 @@ class TinyServer:
                 self.send_response(response.status)
                 for key, value in response.headers.items():
                     self.send_header(key, value)
+                if response.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED):
+                    self.end_headers()  # a client would read a body as the start of the next response
+                    return
                 if response.stream is not None:
                     self.send_header("Transfer-Encoding", "chunked")
                     self.end_headers()
