@@ -8,6 +8,7 @@ import pytest
 from components.manifests.network_policies import API_HTTP
 from installer import port_forward
 from kn_lambda.api import port_forwarding
+from kn_lambda.errors import UnreachableError
 
 
 def make_api(service_ports, pod_ports, readiness=("True",)):
@@ -51,3 +52,12 @@ def test_tunnel_recognizes_the_error_for_a_missing_port(service_ports, monkeypat
     monkeypatch.setattr(sys, "argv", ["", "port-forward", "service/control-plane", f":{API_HTTP}"])
 
     assert port_forwarding._NO_SUCH_PORT.search(port_forward.main())
+
+
+def test_error_of_the_tunnel_omits_warnings(tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text("import warnings\nwarnings.warn('outdated library')\n")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("PATH", str(tmp_path))  # without kubectl
+
+    with pytest.raises(UnreachableError, match="failed: error: Invalid kube-config file"):
+        port_forwarding.Tunnel({}, print, kubeconfig=str(tmp_path / "missing"))
