@@ -1,10 +1,8 @@
 """Clusters for golden stacks: a real API server and the emulator's."""
 
-import asyncio
 import contextlib
 import json
 import secrets
-import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -18,6 +16,7 @@ from local.emulator.apiserver import kinds
 from local.emulator.apiserver.server import ApiServer
 from local.emulator.apiserver.store import Store
 from local.emulator.apiserver.tokens import Tokens
+from tests.emulator.objectstore.conftest import serving
 
 
 @dataclass
@@ -46,7 +45,7 @@ def real_cluster(real_kubeconfig: str, shared_providers: KubernetesProviders, cr
 @pytest.fixture(scope="session")
 def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     path, providers = tmp_path_factory.mktemp("local") / "kubeconfig", KubernetesProviders()
-    with _serving() as server:
+    with serving(ApiServer(Store(), Tokens())) as server:
         path.write_text(json.dumps(server.kubeconfig()))
         yield Cluster(str(path), _client(providers, str(path)), providers, _local_parts())
         providers.close()
@@ -91,28 +90,3 @@ def _local_parts() -> tuple[str, ...]:
     return tuple(
         item["urn"].split("::")[-1] for item in recorded("created") if kinds.kind_of(item["outputs"])
     )
-
-
-@contextlib.contextmanager
-def _serving() -> Iterator[ApiServer]:
-    """Run the local API server in a thread of its own."""
-    loop, started = asyncio.new_event_loop(), threading.Event()
-    server = ApiServer(Store(), Tokens())
-
-    def serve() -> None:
-        asyncio.set_event_loop(loop)
-        loop.run_until_complete(server.start())
-        started.set()
-        loop.run_forever()
-        loop.run_until_complete(server.stop())
-        loop.run_until_complete(loop.shutdown_asyncgens())
-        loop.close()
-
-    thread = threading.Thread(target=serve)
-    thread.start()
-    try:
-        assert started.wait(10)
-        yield server
-    finally:
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join(10)

@@ -15,6 +15,10 @@ def serving(store):
 
     def run():
         loop.run_forever()
+        # Closing a TLS connection waits for the client, which can outlive the loop.
+        for transport in list(loop._transports.values()):
+            if transport.get_protocol() is not None:  # otherwise it is already closed
+                transport.abort()
         runner.close()  # Unlike the loop's own `close`, it finishes connections that arrived during the stop.
 
     thread = threading.Thread(target=run)
