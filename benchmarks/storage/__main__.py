@@ -72,8 +72,8 @@ async def measure_reads(environment: Environment) -> Measured:
     page = f"/console/functions/{TENANT}/f0"
     return {
         # No reconciler fills the list's cache here, so the first count depends on the earlier scenarios.
-        **await measure(environment, "first_busy_ls", list_functions()),
         **await measure(environment, "busy_ls", list_functions()),
+        **await measure(environment, "repeated_ls", list_functions()),
         **await measure(environment, "logs", read_logs()),
         **await measure(environment, "first_function_page", environment.get(page)),
         **await measure(environment, "function_page", environment.get(page), idle_seconds=3),  # its refresh
