@@ -13,10 +13,7 @@ from engine.tests.golden.golden_stack import GoldenStack, recorded
 from engine.tests.golden.program import to_namespace
 from kn_common.kubernetes_client.rest import Client
 from local.emulator.apiserver import kinds
-from local.emulator.apiserver.server import ApiServer
-from local.emulator.apiserver.store import Store
-from local.emulator.apiserver.tokens import Tokens
-from tests.emulator.objectstore.conftest import serving
+from tests.emulator.apiserver.server_thread import local_server
 
 
 @dataclass
@@ -45,8 +42,8 @@ def real_cluster(real_kubeconfig: str, shared_providers: KubernetesProviders, cr
 @pytest.fixture(scope="session")
 def local_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     path, providers = tmp_path_factory.mktemp("local") / "kubeconfig", KubernetesProviders()
-    with serving(ApiServer(Store(), Tokens())) as server:
-        path.write_text(json.dumps(server.kubeconfig()))
+    with local_server() as running:
+        path.write_text(json.dumps(running.server.kubeconfig()))
         yield Cluster(str(path), _client(providers, str(path)), providers, _local_parts())
         providers.close()
 
