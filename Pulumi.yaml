@@ -14,7 +14,7 @@ config:
     description: "Kind of environment: local, dev, stg or prd. Required."
     default: ""
   defaults:
-    description: Release whose defaults the stack uses. Set it to v0.4 in a new stack.
+    description: Release whose defaults the stack uses. Set it to v0.5 in a new stack.
     default: ""
   namespace:
     description: Namespace of the platform and its functions. If empty, knative-lambda-{environment}.

@@ -1,4 +1,4 @@
 """The version of the release."""
 
-VERSION = "0.4.0"
+VERSION = "0.5.0"
 """The only definition of the version number."""

@@ -174,7 +174,7 @@ class BuildSettings(Group):
     `shared` uses `global/parser/{parser}/` for all tenants. `own` uses
     `third-party/{tenant}/parser/{parser}/`. `own-first` tries the tenant's location, then the shared one.
 
-    With `tenantIsolation`, only `own` is allowed. If the key is not set and the stack has `defaults: v0.4`,
+    With `tenantIsolation`, only `own` is allowed. If the key is not set and the stack sets `defaults`,
     an operator's `build.start` still falls back to the shared location.
 
     Default: `shared`, or `own` with `tenantIsolation`.

@@ -2,7 +2,8 @@
 
 A field's own default never changes, because existing stacks rely on it. A release puts better defaults into
 a row of this table instead. A row has no name, region, volume or RabbitMQ version, so that an existing stack
-can adopt it without losing data.
+can adopt it without losing data. A released row never changes. Stricter behavior that has no key of its own
+depends on `includes_release`.
 """
 
 import json
@@ -25,34 +26,43 @@ Instances, CPU and memory fit 50 default functions and a Job, so that `functions
 tenant meets. Storage is 40% of the in-cluster volume.
 """
 
+_V0_4: Final = {
+    "eventingSharedTriggers": "true",  # saves 20 dispatcher pods
+    "functionKeepWarmSeconds": "300",  # web functions have fewer cold starts
+    "functionLimitsMillicores": "1000",  # instances start without CPU throttling
+    "functionLoopDetection": "true",
+    "functionOwnershipCheck": "true",
+    "functionSafeToEvict": "true",
+    "functionTmpMib": "2048",  # one function cannot fill a shared node's disk
+    "knativeEventingMinimal": "true",  # saves 7 pods that the platform does not use
+    "knativeProbeMilliseconds": "50",  # requests reach a new instance sooner
+    "parserStartReply": "false",  # saves deliveries for each invocation
+    "registryUnusedImageMinutes": "1440",
+    "serviceConsole": "true",
+    "serviceDeployManagesTokens": "false",
+    "serviceImageBuild": "true",  # pins the image by its digest
+    "servicePriority": "1000000",
+    "storageExpiry": "true",
+    "tenantFailoverSeconds": "20",
+    "tenantIsolation": "true",
+    "tenantLogsMib": "102400",
+    "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
+    "waitForReady": "true",
+}
+
 RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
-    "v0.4": {
-        "eventingSharedTriggers": "true",  # saves 20 dispatcher pods
-        "functionKeepWarmSeconds": "300",  # web functions have fewer cold starts
-        "functionLimitsMillicores": "1000",  # instances start without CPU throttling
-        "functionLoopDetection": "true",
-        "functionOwnershipCheck": "true",
-        "functionSafeToEvict": "true",
-        "functionTmpMib": "2048",  # one function cannot fill a shared node's disk
-        "knativeEventingMinimal": "true",  # saves 7 pods that the platform does not use
-        "knativeProbeMilliseconds": "50",  # requests reach a new instance sooner
-        "parserStartReply": "false",  # saves deliveries for each invocation
-        "registryUnusedImageMinutes": "1440",
-        "serviceConsole": "true",
-        "serviceDeployManagesTokens": "false",
-        "serviceImageBuild": "true",  # pins the image by its digest
-        "servicePriority": "1000000",
-        "storageExpiry": "true",
-        "tenantFailoverSeconds": "20",
-        "tenantIsolation": "true",
-        "tenantLogsMib": "102400",
-        "tenantQuotas": json.dumps({"*": TENANT_QUOTAS}),
-        "waitForReady": "true",
-    },
+    "v0.4": _V0_4,
+    "v0.5": _V0_4,
 }
 """Values by release and key, oldest release first. The `v` keeps YAML from reading 0.10 as 0.1."""
 
 CURRENT_DEFAULTS: Final = [*RELEASE_DEFAULTS][-1]
+
+
+def includes_release(defaults: str, release: str) -> bool:
+    """Return whether a value of the key `defaults` selects this release, or a later one."""
+    releases = [*RELEASE_DEFAULTS]
+    return defaults in releases[releases.index(release) :]
 
 
 def select_defaults(texts: Mapping[str, Any]) -> dict[str, str]:

@@ -40,7 +40,7 @@ from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
 from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.registry import ECR, REGISTRIES, RegistrySettings
-from components.settings.release_defaults import RELEASE_DEFAULTS, select_defaults
+from components.settings.release_defaults import RELEASE_DEFAULTS, includes_release, select_defaults
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import AWS, StorageSettings
@@ -105,7 +105,7 @@ class PlatformSettings(Group):
 
     Default: required.
     """
-    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "")
+    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "", variable="RELEASE_DEFAULTS")
     """Release whose defaults the stack uses. Keys that are set take precedence.
 
     Set it in every new stack. See [Defaults by release](#defaults-by-release).
@@ -194,6 +194,10 @@ class PlatformSettings(Group):
         result |= to_variables(ControlPlaneVariables, source_fallback=self.has_source_fallback)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))
+
+    def has_defaults(self, release: str) -> bool:
+        """Return whether the stack has the defaults of this release, or of a later one."""
+        return includes_release(self.defaults, release)
 
     @property
     def has_source_fallback(self) -> bool:

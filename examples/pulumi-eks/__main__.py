@@ -15,7 +15,7 @@ account = aws.get_caller_identity().account_id
 settings = PlatformSettings.parse(
     {
         "environment": "dev",
-        "defaults": "v0.4",
+        "defaults": "v0.5",
         "eventingDelivery": "amqp",  # Triggers are not highly available.
         "rabbitmqImage": "docker.io/library/rabbitmq:4.3.6-management",
         "awsAccountId": account,

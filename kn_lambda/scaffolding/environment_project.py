@@ -18,7 +18,7 @@ PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
 NEW_RABBITMQ_IMAGE: Final = "docker.io/library/rabbitmq:4.3.6-management"
 NEW_STACK_DEFAULTS: Final = (
-    ("defaults", "v0.4", "selects the settings of this release, such as tenant isolation"),
+    ("defaults", "v0.5", "selects the settings of this release, such as tenant isolation"),
     ("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the newest tested release"),
 )
 """The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.

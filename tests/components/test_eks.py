@@ -135,7 +135,7 @@ def deploy_with(release: Path, project):
         ({"awsEksCluster": "typo"}, f"'typo', but that cluster cannot be read in {REGION}; check the name"),
         ({"awsAccountId": "210987654321"}, f"which is in the account {ACCOUNT}, but awsAccountId is 2109"),
         ({"allowedRegistries": "ghcr.io"}, f"add {ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com"),
-        ({"defaults": ""}, "but defaults is not set; set it to v0.4"),
+        ({"defaults": ""}, "but defaults is not set; set it to v0.5"),
     ],
 )
 def test_bad_setting_creates_nothing(project, keys, message):

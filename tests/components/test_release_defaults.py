@@ -52,7 +52,7 @@ def test_unknown_release_is_rejected():
 def test_only_a_cluster_without_the_key_is_told_to_set_it():
     (warning,) = environment(**UNWATCHED).warnings
 
-    assert "set defaults to v0.4" in warning
+    assert "set defaults to v0.5" in warning
     assert environment(**UNWATCHED | NEW_STACK).warnings == environment("local").warnings == []
 
 
@@ -93,3 +93,11 @@ def test_no_token_is_generated_for_other_stacks(keys):
 )
 def test_rabbitmq_image(keys, image):
     assert environment(**UNWATCHED | keys)["backing-rabbitmq-cluster"]["spec"].get("image") == image
+
+
+@pytest.mark.parametrize(("defaults", "included"), [("", []), ("v0.4", ["v0.4"]), ("V0.5", ["v0.4", "v0.5"])])
+def test_defaults_include_those_of_earlier_releases(defaults, included):
+    settings = parse(defaults=defaults)
+
+    assert [*filter(settings.has_defaults, RELEASE_DEFAULTS)] == included
+    assert settings.variables()["RELEASE_DEFAULTS"] == defaults.lower()

@@ -142,6 +142,6 @@ def test_only_new_projects_have_the_current_defaults(tmp_path, stack):
     assert "knative-lambda:defaults" not in shipped
     assert new == {
         **shipped,
-        "knative-lambda:defaults": "v0.4",
+        "knative-lambda:defaults": "v0.5",
         "knative-lambda:rabbitmqImage": environment_project.NEW_RABBITMQ_IMAGE,
     }

@@ -242,7 +242,7 @@ TYPES_BY_PARSER: Mapping[object, str] = {
 def render() -> str:
     """Return the page as Markdown."""
     changes = (
-        (f"`{name}`", *(f"`{row[name]}`" for row in RELEASE_DEFAULTS.values()))
+        (f"`{name}`", *(f"`{row[name]}`" if name in row else "" for row in RELEASE_DEFAULTS.values()))
         for name in RELEASE_DEFAULTS[CURRENT_DEFAULTS]
     )
     headers = ("Key", *(f"`{release}`" for release in RELEASE_DEFAULTS))

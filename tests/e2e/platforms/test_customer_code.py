@@ -40,7 +40,7 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
     with reserve_port() as port:
         url = f"http://127.0.0.1:{port}/outcomes"
         keys = {"outcomeCallbackUri": url, "outcomeCallbackKey": KEY, "functionSharedSources": "chain"}
-        async with platform(tmp_path, defaults="v0.4", **keys) as session:
+        async with platform(tmp_path, defaults="v0.5", **keys) as session:
             created = await Terminal(capsys)("token create backend --permissions deploy --ttl 90d")
             installed.place["env"] |= {
                 "KN_LAMBDA_SERVER": session.addresses.service,

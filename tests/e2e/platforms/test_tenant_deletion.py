@@ -93,7 +93,7 @@ async def find_marker(session, tenant):
 @pytest.fixture
 async def session(tmp_path, monkeypatch):
     isolate_home(monkeypatch, tmp_path, tmp_path)
-    configuration = stack_configuration.load({"defaults": "v0.4"})
+    configuration = stack_configuration.load({"defaults": "v0.5"})
     session = Session(
         data=tmp_path / "run", cache=tmp_path / "cache", configuration=configuration, dead_letter_api=True
     )

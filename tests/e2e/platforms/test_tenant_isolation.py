@@ -61,7 +61,7 @@ def write_function(name, code, spec=""):
 async def test_events_example_passes_with_the_new_defaults(tmp_path, monkeypatch):
     isolate_home(monkeypatch, tmp_path, tmp_path)
 
-    async with platform(tmp_path, defaults="v0.4") as session:
+    async with platform(tmp_path, defaults="v0.5") as session:
         assert await events_example.run(session.data, Console())
 
 
