@@ -59,7 +59,7 @@ from automation.invocations.invocation_handler import InvocationHandler
 from automation.invocations.invoker import Invoker
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.signed_invocations import SignedInvocations
-from automation.invocations.state_cache import InvocationStateCache
+from automation.invocations.state_cache import FunctionStateCache
 from automation.invocations.statistics import InvocationStatistics
 from automation.invocations.subscribers import Subscribers
 from automation.invocations.subscription_watcher import SubscriptionWatcher
@@ -124,7 +124,9 @@ class Automation:
         self.readers = close_last(BoundedExecutor(system=system))
         """Threads for the blocking calls of requests, unless a component has its own."""
         identity = close_last(deps.pod_identity(deps.pod_logs.pods, system))
-        self.lookups = FunctionLookups(settings, deps.names, identity, self.readers)
+        state_readers = close_last(BoundedExecutor(what="functions are being read", system=system))
+        self._states = FunctionStateCache(deps.names.read, state_readers, system)
+        self.lookups = FunctionLookups(settings, deps.names, self._states, identity, self.readers)
         self._readiness = close_last(
             ReadinessChecks({"storage": deps.store.check, "state": deps.stacks.check}, system)
         )
@@ -212,7 +214,7 @@ class Automation:
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
         )
-        self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, system)
+        self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, self._states, system)
         self.delayed_events = delayed_events.DelayedEvents(
             deps.objects,
             deps.task_cursor(delayed_events.TASK),
@@ -249,7 +251,6 @@ class Automation:
         seconds = settings.call_seconds
         self.durable_runs = DurableRuns(durable.executions, durable, seconds, deps.not_durable, system)
         self.durable_checks = close_first(CompatibilityChecker(durable, deps.state, system))
-        self._invocation_states = InvocationStateCache(deps.state, system)
         self.invoker = Invoker(
             find_state=self._find_invocable,
             broker=deps.broker,
@@ -267,7 +268,7 @@ class Automation:
             scheduler=deps.scheduler,
             backend=deps.outcome_sink,
             find_sender=senders.find,
-            get_state=self._invocation_states.get,
+            get_state=self._states.get_async,
             settings=settings,
             system=system,
         )
@@ -409,7 +410,7 @@ class Automation:
             ):
                 reply = event_processor.process_event(admitted, superseded, select_collaborators(self.deps))
         finally:
-            self._invocation_states.invalidate(event.function)
+            self._states.invalidate(event.function)
         if chain:
             chain_lines = [SummaryLine(about="events", text=text).as_json() for text in chain]
             summary = [*cast(list[object], reply.fields.get("summary", [])), *chain_lines]
@@ -423,7 +424,7 @@ class Automation:
                 function, observation, select_collaborators(self.deps), version
             )
         finally:
-            self._invocation_states.invalidate(function)
+            self._states.invalidate(function)
 
     def admit_build(self, function: FunctionId, job_name: str) -> bool:
         """Start the queued build of this Job. Return False if it is not queued. Raises PlatformError."""
@@ -514,7 +515,7 @@ class Automation:
 
     def _find_invocable(self, function: FunctionId) -> FunctionState:
         self.deps.tenants.require_active(function.owner, function)
-        return self._invocation_states.get(function)
+        return self._states.get_with_rollout(function)
 
     def _require_token_quota(self, tenant: str, existing: int) -> None:
         self.deps.tenants.require_existing(tenant)

@@ -37,7 +37,7 @@ from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import BucketLogStore, CollectedLogs
 from automation.metering.lifetimes import PodLifetimes
 from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import AsyncEventSink, GuardedSink
+from automation.outbox.sinks import AsyncEventSink, OutcomeSink
 from automation.periodic.task_leases import TaskCursor
 from automation.plans.approval_gate_tracker import ApprovalGates
 from automation.plans.pending_plan_index import PendingPlanIndex
@@ -128,8 +128,8 @@ class Dependencies:
     # Optional dependencies.
     outbox: Outbox | None = None
     """None means that no events are sent."""
-    outcome_sink: GuardedSink | None = None
-    scheduler: GuardedSink | None = None
+    outcome_sink: OutcomeSink | None = None
+    scheduler: OutcomeSink | None = None
     dead_letters: DeadLetterSink | None = None
     """Stores events that cannot be delivered to functions."""
     delivery_reports: DeliveryReports | None = None

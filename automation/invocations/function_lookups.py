@@ -9,6 +9,7 @@ from automation.function_stacks.names import FunctionNames
 from automation.functions import program
 from automation.functions.state import FunctionState
 from automation.invocations.invoker import require_deployment
+from automation.invocations.state_cache import FunctionStateCache
 from automation.runs.pods import Peer, PodIdentity
 from automation.runs.redaction import find_masked
 from automation.settings import AutomationSettings
@@ -21,11 +22,13 @@ class FunctionLookups:
         self,
         settings: AutomationSettings,
         names: FunctionNames,
+        states: FunctionStateCache,
         identity: PodIdentity,
         readers: BoundedExecutor,
     ) -> None:
         self._settings = settings
         self._names = names
+        self._states = states
         self._identity = identity
         self._readers = readers
 
@@ -47,7 +50,7 @@ class FunctionLookups:
 
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
-        state = await self._readers.run(lambda: self._read_state(function), requester(function.owner))
+        state = await self._states.get_async(function)
         return program.delivery_settings(state, require_deployment(state), self._settings)
 
     async def find_masked(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:

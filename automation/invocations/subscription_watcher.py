@@ -1,4 +1,4 @@
-"""Keeps the subscription index in sync with the cluster, in a dedicated thread.
+"""Keeps the subscription index and the cache of functions' states in sync with the cluster, in a dedicated thread.
 
 Every replica does this, because any of them may receive the next event. Events are rejected for redelivery
 until the first list is read. After that, the last known state applies while the API server is unavailable,
@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.invocations.state_cache import FunctionStateCache
 from automation.invocations.subscribers import Subscribers, Subscription
 from kn_common.system import REAL, System
 
@@ -29,9 +30,9 @@ class SubscriptionSource(Protocol):
         """Return subscriptions by function, and the version for `watch`. Raises DependencyUnavailable."""
 
     def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
-        """Yield changes for up to `seconds`. A deleted function has an empty subscription.
+        """Yield each function whose Knative Service changes, for up to `seconds`.
 
-        Raises DependencyUnavailable.
+        A deleted function has an empty subscription. Raises DependencyUnavailable.
         """
 
     def close(self) -> None:
@@ -41,10 +42,17 @@ class SubscriptionSource(Protocol):
 class SubscriptionWatcher:
     """Watches one source from `start` until `close`."""
 
-    def __init__(self, source: SubscriptionSource, subscribers: Subscribers, system: System = REAL) -> None:
+    def __init__(
+        self,
+        source: SubscriptionSource,
+        subscribers: Subscribers,
+        states: FunctionStateCache,
+        system: System = REAL,
+    ) -> None:
         self._system = system
         self._source = source
         self._subscribers = subscribers
+        self._states = states
         self._loaded = system.event()
         self._closed = system.event()
 
@@ -69,13 +77,21 @@ class SubscriptionWatcher:
         self._closed.set()
         self._source.close()
 
+    def _apply_changes(self, version: str) -> None:
+        self._states.reset(is_watched=True)
+        try:
+            for function, subscription in self._source.watch(version, _WATCH_SECONDS):
+                self._states.invalidate(function)
+                self._subscribers.put(function, subscription)
+        finally:
+            self._states.reset(is_watched=False)
+
     def _watch(self) -> None:
         backoff = _INITIAL_BACKOFF_SECONDS
         while not self._closed.is_set():
             started = self._system.monotonic()
             try:
-                for function, subscription in self._source.watch(self.read(), _WATCH_SECONDS):
-                    self._subscribers.put(function, subscription)
+                self._apply_changes(self.read())
             except DependencyUnavailable as error:
                 if not self._closed.is_set():
                     _LOG.warning("failed to watch event subscriptions", extra={"kl_error": error.message})

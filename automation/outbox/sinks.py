@@ -54,6 +54,7 @@ class CircuitBreaker:
         self._lock = REAL.lock()  # never held during a request
         self._failures = 0
         self._retry_at = 0.0
+        self.success_count = 0
 
     def allows(self) -> bool:
         """Whether a request may be sent. An open breaker allows one request per period."""
@@ -66,10 +67,18 @@ class CircuitBreaker:
             self._retry_at = now + self._policy.open_seconds
             return True
 
+    def admit(self) -> None:
+        """Raise DependencyUnavailable unless a request may be sent."""
+        if not self.allows():
+            raise DependencyUnavailable(
+                "the event sink failed several times in a row; its circuit breaker is open"
+            )
+
     def succeeded(self) -> None:
         """Record a successful request, which closes the breaker."""
         with self._lock:
             self._failures = 0
+            self.success_count += 1
 
     def failed(self) -> None:
         """Record a failed request."""
@@ -90,6 +99,10 @@ OUTCOMES: Final = ("sent", "failed", "refused")
 
 class EventRejected(Exception):
     """The sink rejects this event permanently."""
+
+
+class EventNotAccepted(DependencyUnavailable):
+    """The sink has responded with an error that may be temporary."""
 
 
 class EventSink(Protocol):
@@ -121,10 +134,7 @@ class GuardedSink:
 
     def send(self, request: Message) -> None:
         """Send once, unless the circuit breaker is open. Raises the sink's errors."""
-        if not self.breaker.allows():
-            raise DependencyUnavailable(
-                "the event sink failed several times in a row; its circuit breaker is open"
-            )
+        self.breaker.admit()
         try:
             self.sink.send(request)
         except DependencyUnavailable:
@@ -132,6 +142,32 @@ class GuardedSink:
             raise
         except EventRejected:
             self.breaker.succeeded()
+            raise
+        self.breaker.succeeded()
+
+
+@dataclass(frozen=True)
+class OutcomeSink(GuardedSink):
+    """A receiver of all tenants' outcomes. `send_async` opens the breaker only if it cannot be reached.
+
+    A receiver may fail or hang for one tenant's results. An error status therefore does not count as a
+    failure, and neither does a request without a response if another one got a response in the meantime.
+    """
+
+    sink: AsyncEventSink
+
+    async def send_async(self, request: Message) -> None:
+        """Send once, unless the circuit breaker is open. Raises the sink's errors."""
+        self.breaker.admit()
+        success_count = self.breaker.success_count
+        try:
+            await self.sink.send_async(request)
+        except (EventNotAccepted, EventRejected):
+            self.breaker.succeeded()
+            raise
+        except DependencyUnavailable:
+            if self.breaker.success_count == success_count:
+                self.breaker.failed()
             raise
         self.breaker.succeeded()
 

@@ -9,8 +9,6 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
 
 from automation.concurrency import large_payloads
-from automation.concurrency.requesters import requester
-from automation.concurrency.threads import BoundedExecutor
 from automation.errors import InvalidEvent
 from automation.events import untrusted_json
 from automation.events.json_text import JsonText, to_json_text
@@ -19,7 +17,7 @@ from automation.events.outbox_events import derive_event_id
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback
 from automation.outbox.derived_events import scheduler_callback
-from automation.outbox.sinks import EventRejected, GuardedSink
+from automation.outbox.sinks import EventRejected, OutcomeSink
 from automation.runs.redaction import list_masks, redact_error
 from automation.settings import AutomationSettings
 from components import stages
@@ -33,10 +31,10 @@ class OutcomeCallbacks:
     def __init__(
         self,
         *,
-        scheduler: GuardedSink | None,
-        backend: GuardedSink | None,
+        scheduler: OutcomeSink | None,
+        backend: OutcomeSink | None,
         find_sender: Callable[[str, str], Awaitable[FunctionId | None]],
-        get_state: Callable[[FunctionId], FunctionState],
+        get_state: Callable[[FunctionId], Awaitable[FunctionState]],
         settings: AutomationSettings,
         system: System = REAL,
     ) -> None:
@@ -46,10 +44,12 @@ class OutcomeCallbacks:
         self._get_state = get_state
         self._settings = settings
         self._system = system
-        self._threads = BoundedExecutor(what="run results are being reported", system=system)
 
     async def report(self, notice: Notice, outcome: Outcome) -> None:
         """Return once each receiver has accepted an outcome. Raises PlatformError."""
+        if not (self._scheduler and outcome.context_id):  # `gather` would create two tasks.
+            await self._report_to_backend(notice, outcome)
+            return
         reports = self._report_to_scheduler(outcome), self._report_to_backend(notice, outcome)
         # An outage of one receiver must not keep the outcome from the other.
         errors = [error for error in await asyncio.gather(*reports, return_exceptions=True) if error]
@@ -58,7 +58,6 @@ class OutcomeCallbacks:
 
     def close(self) -> None:
         """Stop sending reports."""
-        self._threads.close()
         for receiver in filter(None, (self._scheduler, self._backend)):
             receiver.sink.close()
 
@@ -66,7 +65,7 @@ class OutcomeCallbacks:
         if self._scheduler and (context_id := outcome.context_id):
             fields = scheduler_callback(context_id, outcome.succeeded, outcome.entries, outcome.error)
             rejection = f"the scheduler did not accept the result of {context_id}"
-            await self._send(self._scheduler, callback(fields), outcome, rejection)
+            await self._send(self._scheduler, callback(fields), rejection)
 
     async def _report_to_backend(self, notice: Notice, outcome: Outcome) -> None:
         meta = notice.meta
@@ -76,7 +75,7 @@ class OutcomeCallbacks:
         # A function chooses the source and the data of its events, but not their tenant.
         if function and outcome.tenant not in ("", function.third_party_id):
             return
-        masks = await self._threads.run(lambda: self._read_masks(function), requester(outcome.tenant))
+        masks = list_masks(await self._get_state(function), self._settings) if function else None
         result, message = outcome.result, outcome.error
         if masks is None or masks:
             result = await large_payloads.run(len(result), _mask_result, result, masks)
@@ -95,14 +94,11 @@ class OutcomeCallbacks:
         }
         message_id = derive_event_id(outcome.tenant, meta.source, meta.id, meta.type)
         request = replace(callback(fields), headers={"webhook-id": message_id})
-        await self._send(self._backend, request, outcome, "outcomeCallbackUri did not accept the outcome")
+        await self._send(self._backend, request, "outcomeCallbackUri did not accept the outcome")
 
-    def _read_masks(self, function: FunctionId | None) -> frozenset[str] | None:
-        return list_masks(self._get_state(function), self._settings) if function else None
-
-    async def _send(self, receiver: GuardedSink, request: Message, outcome: Outcome, rejection: str) -> None:
+    async def _send(self, receiver: OutcomeSink, request: Message, rejection: str) -> None:
         try:
-            await self._threads.run(lambda: receiver.send(request), requester(outcome.tenant))
+            await receiver.send_async(request)
         except EventRejected as error:
             raise InvalidEvent(f"{rejection}: {error}") from error
 

@@ -6,7 +6,6 @@ import hmac
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
 from typing import Final
@@ -25,8 +24,10 @@ from automation.outbox.sinks import (
     BROKER_POLICY,
     BreakerPolicy,
     CircuitBreaker,
+    EventNotAccepted,
     EventRejected,
     GuardedSink,
+    OutcomeSink,
     Sinks,
 )
 from automation.settings import AutomationSettings
@@ -51,16 +52,17 @@ _SLOW_FAILURE_SECONDS: Final = 2.0
 
 
 class HttpSink:
-    """See EventSink."""
+    """See AsyncEventSink."""
 
     def __init__(self, url: str, seconds: float, connections: int = 4) -> None:
         address = urllib3.util.parse_url(url)
         self._connections = urllib3.connection_from_url(url, maxsize=connections, retries=False)
         self._target = address.request_uri
         self._seconds = seconds
+        self._url, self._client = address._replace(auth=None).url, HttpClient()
 
     def send(self, message: Message) -> None:
-        headers = _build_headers(message)
+        headers = self._build_headers(message)
         try:
             response = self._connections.urlopen(
                 "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
@@ -71,8 +73,24 @@ class HttpSink:
             ) from error
         _check_response(message, response.status, response.headers, response.data)
 
+    async def send_async(self, message: Message) -> None:
+        headers = self._build_headers(message)
+        response = await self._client.request("POST", self._url, headers, message.body, self._seconds)
+        if not response.status:
+            raise DependencyUnavailable(f"the event sink did not respond: {response.body.decode()}")
+        _check_response(message, *response)
+
     def close(self) -> None:
         self._connections.close()
+        self._client.close()
+
+    def _build_headers(self, message: Message) -> dict[str, str]:
+        headers = {
+            "Content-Type": message.content_type,
+            "User-Agent": "knative-lambda-builder",
+            **message.headers,
+        }
+        return headers if message.has_sender else {**headers, ACCEPTED_HEADER: "true"}
 
 
 class SigningSink(HttpSink):
@@ -82,13 +100,13 @@ class SigningSink(HttpSink):
         super().__init__(url, CALLBACK_TIMEOUT_SECONDS)
         self._key_file = key_file
 
-    def send(self, message: Message) -> None:
+    def _build_headers(self, message: Message) -> dict[str, str]:
         timestamp = str(int(time.time()))
         content = f"{message.headers['webhook-id']}.{timestamp}.".encode() + message.body
         digests = (base64.b64encode(hmac.digest(key, content, "sha256")) for key in self._read_keys())
         signature = " ".join(f"v1,{digest.decode()}" for digest in digests)
-        headers = {**message.headers, "webhook-timestamp": timestamp, "webhook-signature": signature}
-        super().send(replace(message, headers=headers))
+        headers = super()._build_headers(message)
+        return {**headers, "webhook-timestamp": timestamp, "webhook-signature": signature}
 
     def _read_keys(self) -> list[bytes]:
         """Read the file each time, so that a new key needs no restart."""
@@ -111,7 +129,6 @@ class FailFastSink(HttpSink):
         self._outage = ""
         """The error of the latest request, if it was slow to fail."""
         self._probe = threading.Lock()
-        self._url, self._client = url, HttpClient()
 
     def send(self, message: Message) -> None:
         with self._fail_fast():
@@ -119,16 +136,7 @@ class FailFastSink(HttpSink):
 
     async def send_async(self, message: Message) -> None:
         with self._fail_fast():
-            response = await self._client.request(
-                "POST", self._url, _build_headers(message), message.body, self._seconds
-            )
-            if not response.status:
-                raise DependencyUnavailable(f"the event sink did not respond: {response.body.decode()}")
-            _check_response(message, *response)
-
-    def close(self) -> None:
-        super().close()
-        self._client.close()
+            await super().send_async(message)
 
     @contextlib.contextmanager
     def _fail_fast(self) -> Iterator[None]:
@@ -147,15 +155,6 @@ class FailFastSink(HttpSink):
                 self._probe.release()
 
 
-def _build_headers(message: Message) -> dict[str, str]:
-    headers = {
-        "Content-Type": message.content_type,
-        "User-Agent": "knative-lambda-builder",
-        **message.headers,
-    }
-    return headers if message.has_sender else {**headers, ACCEPTED_HEADER: "true"}
-
-
 def _check_response(message: Message, status: int, headers: Mapping[str, str], body: bytes) -> None:
     """Raise the errors of `EventSink.send`."""
     if status < 300:
@@ -166,7 +165,7 @@ def _check_response(message: Message, status: int, headers: Mapping[str, str], b
     detail = describe_response(status, body)
     if status in _REJECTION_STATUSES:
         raise EventRejected(detail)
-    raise DependencyUnavailable(f"the event sink did not accept the event: {detail}")
+    raise EventNotAccepted(f"the event sink did not accept the event: {detail}")
 
 
 def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
@@ -192,17 +191,17 @@ def create_sinks(settings: AutomationSettings) -> Sinks:
     return Sinks(broker, scheduler_sink(settings))
 
 
-def scheduler_sink(settings: AutomationSettings) -> GuardedSink | None:
+def scheduler_sink(settings: AutomationSettings) -> OutcomeSink | None:
     """Return the sink for reports to Notifi's scheduler, or None if none is configured."""
     if not settings.delivery.scheduler_uri:
         return None
     url = settings.delivery.scheduler_uri.rstrip("/") + "/fusion/execution/response"
-    return GuardedSink(HttpSink(url, CALLBACK_TIMEOUT_SECONDS), CircuitBreaker(_SCHEDULER_POLICY))
+    return OutcomeSink(HttpSink(url, CALLBACK_TIMEOUT_SECONDS), CircuitBreaker(_SCHEDULER_POLICY))
 
 
-def create_outcome_sink(settings: AutomationSettings) -> GuardedSink | None:
+def create_outcome_sink(settings: AutomationSettings) -> OutcomeSink | None:
     """Return the sink for outcome callbacks, or None if none is configured."""
     if not (url := settings.delivery.outcome_callback_uri):
         return None
     # The breaker must close again before the Broker has used up an event's retries.
-    return GuardedSink(SigningSink(url, settings.outcome_key_file), CircuitBreaker(BROKER_POLICY))
+    return OutcomeSink(SigningSink(url, settings.outcome_key_file), CircuitBreaker(BROKER_POLICY))

@@ -1,10 +1,12 @@
 """Watches functions' subscriptions, which are stored as annotations of their Knative Services."""
 
 import contextlib
+import math
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
+from automation.adapters.kubernetes.pod_watch import WATCH_SECONDS
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.invocations.subscribers import Subscription
 from components.manifests.function import ANSWERS, ON
@@ -23,12 +25,23 @@ class KubernetesSubscriptions(NamespaceClient):
         return subscriptions, service_list["metadata"]["resourceVersion"]
 
     def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
+        # A lost connection looks like a quiet one until its request is due to end, so requests are short.
+        requests = math.ceil(seconds / WATCH_SECONDS)
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(Gone):
-            for kind, service in self._client.watch(
-                self._services, version, seconds=seconds, labels=_SUBSCRIBER_SELECTOR
-            ):
-                function, subscription = _parse_subscription(service)
-                yield function, Subscription() if kind == "DELETED" else subscription
+            for _ in range(requests):
+                changes = self._client.watch(
+                    self._services,
+                    version,
+                    seconds=seconds / requests,
+                    labels=HAS_FUNCTION_LABELS,
+                    bookmarks=True,
+                )
+                for kind, service in changes:
+                    version = service["metadata"]["resourceVersion"]
+                    if kind != "BOOKMARK":
+                        function, subscription = _parse_subscription(service)
+                        is_subscriber = kind != "DELETED" and ON in service["metadata"]["labels"]
+                        yield function, subscription if is_subscriber else Subscription()
 
 
 def _parse_subscription(service: Mapping[str, Any]) -> tuple[FunctionId, Subscription]:

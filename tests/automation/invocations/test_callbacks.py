@@ -1,5 +1,6 @@
 """The callbacks with the outcomes of asynchronous invocations: to the scheduler, and to a backend."""
 
+import asyncio
 import base64
 import contextlib
 import hmac
@@ -8,15 +9,17 @@ from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
-from automation.adapters.http.event_sinks import SigningSink
+from automation.adapters.http.event_sinks import SigningSink, scheduler_sink
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.configuration import Configuration
 from automation.events.parser import parse
 from automation.function_stacks.applied_settings import is_outdated
 from automation.functions.program import function_args, function_program
 from automation.outbox.cloudevents import callback
-from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, OutcomeSink
 from automation.runs.callbacks import OutcomeCallbacks
 from components.manifests.invocation_history import HistorySettings
 from components.settings.delivery import DeliverySettings
@@ -38,10 +41,10 @@ class Receivers:
         self.find_sender = AsyncMock(return_value=factories.FUNCTION)
         policy = BreakerPolicy(failures=2, open_seconds=60)
         self.callbacks = OutcomeCallbacks(
-            scheduler=GuardedSink(self.scheduler, CircuitBreaker(policy)),
-            backend=GuardedSink(self.backend, CircuitBreaker(policy)),
+            scheduler=OutcomeSink(self.scheduler, CircuitBreaker(policy)),
+            backend=OutcomeSink(self.backend, CircuitBreaker(policy)),
             find_sender=self.find_sender,
-            get_state=lambda function: self.state,
+            get_state=AsyncMock(side_effect=lambda function: self.state),
             settings=settings(),
         )
 
@@ -88,6 +91,40 @@ async def test_rejection_is_final_and_an_outage_affects_only_its_receiver(receiv
     assert len(receivers.backend.sent) == 4
 
 
+async def test_callbacks_are_concurrent_and_only_an_unreachable_receiver_opens_the_breaker():
+    all_arrived = asyncio.Barrier(50)
+
+    async def refuse(request):
+        await all_arrived.wait()
+        return web.Response(status=500)
+
+    async def send(count):
+        requests = (receiver.send_async(callback({})) for _ in range(count))
+        return {error.message.strip() for error in await asyncio.gather(*requests, return_exceptions=True)}
+
+    async with RawTestServer(refuse) as server:
+        receiver = scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=str(server.make_url("")))))
+        assert await send(50) == {"the event sink did not accept the event: 500"}
+        receiver.sink.close()
+    await send(4)
+    assert not receiver.breaker.is_open
+    await send(1)
+    assert "circuit breaker is open" in str(await send(1))
+
+
+async def test_timeouts_of_some_results_do_not_open_the_breaker(receivers):
+    async def hang_for_some(message):
+        if b"slow" in message.body:
+            await asyncio.sleep(0)
+            raise UNAVAILABLE
+
+    receivers.backend.send_async = hang_for_some
+    reports = (receivers.report(result={"body": body}) for body in ("slow", "slow", "fast"))
+
+    assert await asyncio.gather(*reports, return_exceptions=True) == [UNAVAILABLE, UNAVAILABLE, None]
+    await receivers.report()
+
+
 async def test_backend_gets_masked_results_and_no_error_texts(receivers):
     masked = Configuration(calls=HistorySettings(mask=("email",)))
     receivers.state = factories.with_spec(receivers.state, configuration=masked)
@@ -125,16 +162,16 @@ async def test_backend_gets_no_outcome_from_another_tenant_or_from_the_api(recei
     assert receivers.backend.sent == []
 
 
-def test_callback_is_signed_with_each_key_and_never_sent_unsigned(tmp_path):
+async def test_callback_is_signed_with_each_key_and_never_sent_unsigned(tmp_path):
     keys, message = (b"a" * 32, b"b" * 32), replace(callback({"n": 1}), headers={"webhook-id": "m"})
     with (
         serve_in_thread(server := Subscriber()),
         contextlib.closing(SigningSink(server.url, tmp_path / "key")) as sink,
     ):
         with pytest.raises(DependencyUnavailable, match="outcomeCallbackKey is missing"):
-            sink.send(message)
+            await sink.send_async(message)
         (tmp_path / "key").write_bytes(b"".join(b"whsec_%b\n" % base64.b64encode(key) for key in keys))
-        sink.send(message)
+        await sink.send_async(message)
 
     ((_, _, headers, body),) = server.seen
     content = f"m.{headers['webhook-timestamp']}.".encode() + body

@@ -121,7 +121,7 @@ def test_watcher_syncs_before_routing():
     lists = [outage, outage, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
     cluster = Mock(list_all=Mock(side_effect=lists), watch=lambda *_: iter(changes.get, None))
     cluster.close = lambda: changes.put(None)
-    with contextlib.closing(SubscriptionWatcher(cluster, index)) as watcher:
+    with contextlib.closing(SubscriptionWatcher(cluster, index, Mock())) as watcher:
         with pytest.raises(DependencyUnavailable):
             watcher.require_loaded()
         watcher.start()
