@@ -182,6 +182,15 @@ class StackBusy(PlatformError):
     retry_after = 5.0
 
 
+class OutcomeRefused(PlatformError):
+    """A callback's receiver did not accept an outcome, although it accepts others."""
+
+    fault = Fault.DEPENDENCY
+    status = 409  # The Broker retries it, and it does not count against the control plane's availability.
+    error_type = "conflict"
+    retry_after = 5.0
+
+
 class ReplicaOutdated(PlatformError):
     """A replica of an earlier release is running, and would drop or misread the event's settings."""
 

@@ -3,10 +3,8 @@
 from dataclasses import dataclass
 from typing import Final
 
-from automation.consumer.backlogs import Backlog
+from automation.consumer.backlogs import FULL_SHARE, Backlog
 
-_FULL_SHARE: Final = 0.8
-"""The share of its limit at which a backlog is full."""
 _MIN_BATCH_SECONDS: Final = 1.0
 _BATCHES_PER_AGE: Final = 100
 _DOUBT_SECONDS: Final = 10.0
@@ -79,4 +77,4 @@ class Ledger:
         backlog.is_overflowing = backlog.events > 0 and backlog.size_bytes >= limit
         if self._refused_at_bytes is not None:
             limit = min(limit, self._refused_at_bytes)
-        backlog.is_full = backlog.events > 0 and backlog.size_bytes >= _FULL_SHARE * limit
+        backlog.is_full = backlog.events > 0 and backlog.size_bytes >= FULL_SHARE * limit

@@ -11,9 +11,9 @@ from typing import Final
 
 from automation.consumer.backlogs import Backlog, Subscriber
 from automation.consumer.delivery import Deliveries, Target
+from automation.consumer.outcome_retries import compute_limit
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
-from components.manifests.trigger import MAX_PARALLELISM
 
 _MEMORY_POLL_SECONDS: Final = 0.02
 _LEADER_POLL_SECONDS: Final = 0.5
@@ -61,7 +61,7 @@ class BacklogReaders:
         slots, routes = self._deliveries.slots, self._replica.config.routes
         try:
             while self._find(subscriber):
-                limit = MAX_PARALLELISM
+                limit = compute_limit(subscriber, slots)
                 if subscriber.function:
                     target = await self._deliveries.resolve(routes.function_destination(subscriber.function))
                     limit = target.limit

@@ -6,10 +6,12 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from automation.consumer.routes import CUSTOM_EVENTS
+from automation.consumer.routes import CUSTOM_EVENTS, ISOLATED_OUTCOMES
 from automation.events.model import FunctionId
 from kn_common.system import System
 
+FULL_SHARE: Final = 0.8
+"""The share of its limit at which a backlog is full."""
 PAUSE_SECONDS: Final = 3.0
 _MAX_ID_CHARACTERS: Final = 256
 
@@ -22,10 +24,17 @@ class Subscriber(NamedTuple):
     function: FunctionId | None = None
 
     @property
+    def is_isolated(self) -> bool:
+        """Whether it has the outcomes of one tenant. See `outcome_retries`."""
+        return self.name.startswith(ISOLATED_OUTCOMES)
+
+    @property
     def tenant(self) -> str:
-        """The tenant of a function or of custom events, or "" for the platform."""
+        """The tenant of a function, of outcomes or of custom events, or "" for the platform."""
         if self.function:
             return self.function.owner
+        if self.is_isolated:
+            return self.name.removeprefix(ISOLATED_OUTCOMES)
         route, _, tenant = self.name.partition("/")
         return tenant if route == CUSTOM_EVENTS else ""
 
@@ -86,6 +95,8 @@ class Backlogs:
     def __init__(self, system: System) -> None:
         self._system = system
         self.by_name: dict[str, Backlog] = {}
+        self.isolated_outcomes: dict[str, Backlog] = {}
+        """The backlogs in which outcomes wait, by tenant."""
         self._full: set[Hashable] = set()
         self._paused_until: dict[Hashable, float] = {}
 
@@ -93,6 +104,11 @@ class Backlogs:
         """Use a new description of all backlogs."""
         self.by_name = {backlog.subscriber.name: backlog for backlog in backlogs}
         self._full = {backlog.subscriber.key for backlog in self.by_name.values() if backlog.is_full}
+        self.isolated_outcomes = {
+            backlog.subscriber.tenant: backlog
+            for backlog in self.by_name.values()
+            if backlog.subscriber.is_isolated and (backlog.events or backlog.is_full)
+        }
 
     def pause_senders(self, key: Hashable) -> None:
         """Treat a subscriber, the origin of custom events or the internal queue as full for a moment."""

@@ -18,6 +18,7 @@ from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.memory import Memory
 from automation.consumer.messages import Progress
 from automation.consumer.outbox import Outbox
+from automation.consumer.outcome_retries import MAX_OUTAGE_RETRIES, MAX_OUTAGE_SECONDS, compute_limit
 from automation.consumer.replica import Replica
 from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
@@ -47,6 +48,14 @@ class Target(NamedTuple):
         return self.settings.attempts if self.destination.function else 0
 
 
+class _Retry(NamedTuple):
+    count: int
+    """The retries that the event has then used up."""
+    step: int
+    """The step of the backoff."""
+    holds_slot: bool
+
+
 class Deliveries:
     """Its callers acknowledge a message after these methods return. Use it from one event loop only."""
 
@@ -68,7 +77,9 @@ class Deliveries:
 
     async def resolve(self, destination: Destination) -> Target:
         """Return a destination's receiver and limit."""
-        function = destination.function
+        function, tenant = destination.function, destination.outcome_tenant
+        if tenant is not None and (isolated := self._replica.outcomes.find_subscriber(tenant)):
+            return Target(destination, isolated, limit=compute_limit(isolated, self.slots))
         if not function:
             return Target(destination, Subscriber(destination.subscriber))
         settings = await self.settings.get(destination.settings_url)
@@ -106,24 +117,25 @@ class Deliveries:
 
     async def deliver(self, message: AmqpMessage, target: Target, slot: str) -> None:
         """Make one attempt with an acquired slot, record its outcome, and release the slot."""
-        destination, delay = target.destination, 0.0
+        destination, hold_seconds = target.destination, 0.0
         progress = messages.read_progress(message, self._replica.system.time())
         self.memory.acquire(target.subscriber, len(message.body))
         try:
             response = await self.attempts.post(message, destination)
             if response.is_success:
+                if destination.outcome_tenant is not None:
+                    self._replica.outcomes.record_success(destination.outcome_tenant)
                 self._count(destination, DELIVERED, progress)
                 return
             self.settings.expire(destination.settings_url)
             if target.attempts == 1:
                 response = forbid_retries(response)
-            max_retries = self._max_retries(target, response)
-            if is_retryable_status(response.status) and progress.retries < max_retries:
-                retries = progress.retries + 1
-                copy = self.copy(message, target, progress._replace(retries=retries))
-                delay = self._config.backoff_seconds(retries)
+            if retry := self._plan_retry(target, response, progress, slot):
+                copy = self.copy(message, target, progress._replace(retries=retry.count))
+                delay = self._config.backoff_seconds(retry.step)
+                hold_seconds = delay if retry.holds_slot else 0.0
                 jittered = backoff.add_jitter(delay, self._replica.system)
-                if await self._enqueue_retry(copy, self._replica.queues.retry(retries), jittered):
+                if await self._enqueue_retry(copy, self._replica.queues.retry(retry.step), jittered):
                     self._replica.metrics.count_retry(destination.receiver)
                     return
             await self.outbox.persist(partial(self.dead_letter, message, target, response))
@@ -131,8 +143,8 @@ class Deliveries:
             self.memory.release(target.subscriber, len(message.body))
             # The slot stays taken during the backoff, as in a Trigger's dispatcher. Otherwise a short outage
             # of a subscriber would turn its whole backlog into dead letters.
-            if delay:
-                asyncio.get_running_loop().call_later(delay, self.slots.release, slot)
+            if hold_seconds:
+                asyncio.get_running_loop().call_later(hold_seconds, self.slots.release, slot)
             else:
                 self.slots.release(slot)
 
@@ -145,6 +157,20 @@ class Deliveries:
                 self._replica.backlogs.pause_senders(key)
             await self.outbox.hold_for_dead_letter_queue(self.copy(message, target))
         self._count(destination, DEAD_LETTERED, progress)
+
+    def _plan_retry(
+        self, target: Target, response: HttpResponse, progress: Progress, slot: str
+    ) -> _Retry | None:
+        """Return how an event is retried after a failure, or None if it is not."""
+        tenant, count = target.destination.outcome_tenant, progress.retries + 1
+        if tenant is not None and (step := self._replica.outcomes.record_failure(tenant, response.status)):
+            if self._replica.system.time() - progress.started_at > MAX_OUTAGE_SECONDS:
+                return None
+            used = count if count <= MAX_OUTAGE_RETRIES else count - 1
+            return _Retry(used, max(step, count), holds_slot=Subscriber(slot).is_isolated)
+        if is_retryable_status(response.status) and count <= self._max_retries(target, response):
+            return _Retry(count, count, holds_slot=tenant is None)
+        return None
 
     def _max_retries(self, target: Target, response: HttpResponse) -> int:
         destination, attempts = target.destination, target.attempts

@@ -1,6 +1,7 @@
 """Accepts the events that arrive over HTTP, and pushes overload back to their senders."""
 
 from collections.abc import Mapping
+from typing import Final
 
 from automation.consumer.amqp_connection import PublishingBlocked, QueueFull
 from automation.consumer.backlogs import Subscriber
@@ -9,8 +10,14 @@ from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
+from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_event import HttpEvent
+from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
 from automation.invocations.routing_decisions import origin_of
+from components import stages
+from components.manifests.function import START_EVENT
+
+_INVOCATION_PREFIXES: Final = (START_EVENT, f"{LEGACY_TYPE_PREFIX}job.start", f"{TYPE_PREFIX}invoke.")
 
 
 class Ingress:
@@ -29,6 +36,8 @@ class Ingress:
         """
         if not is_accepted and self._replica.backlogs.has_full():
             self._require_room(event.attributes)
+        if not is_accepted:
+            self._require_room_for_outcomes(event.attributes)
         message = to_amqp_message(event, self._replica.system.now())
         try:
             if is_accepted and not self._replica.backlogs.is_full(self._replica.queues.internal):
@@ -52,3 +61,17 @@ class Ingress:
         main = min(destinations, key=lambda destination: destination.route != FUNCTION, default=None)
         if main and backlogs.is_full(key := Subscriber(main.subscriber, main.function).key):
             raise Saturated(f"the backlog of {key} is full; retry later")
+
+    def _require_room_for_outcomes(self, attributes: Mapping[str, str]) -> None:
+        """Reject the events that can invoke a function. Commands pass, because they may end the outage."""
+        backlogs, event_type = self._replica.backlogs, attributes["type"]
+        if not (backlogs.isolated_outcomes or backlogs.has_full()):
+            return
+        if event_type.startswith(_INVOCATION_PREFIXES):
+            tenant = tenant_of(attributes)
+        elif event_type.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)):
+            return
+        else:  # A source that looks like a tenant's may be shared.
+            tenant = attributes.get(TENANT_ATTRIBUTE, "")
+        if not self._replica.outcomes.has_room(stages.owner_of(tenant)):
+            raise Saturated("too many outcomes are waiting for the receiver of callbacks; retry later")

@@ -5,6 +5,7 @@ from typing import Final
 from automation.consumer.backlogs import Backlogs
 from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
+from automation.consumer.outcome_retries import OutcomeRetries
 from automation.consumer.queues import Queues
 from components.manifests.amqp_variables import Server
 from kn_common.system import REAL, System
@@ -29,6 +30,7 @@ class Replica:
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
         """For reading and managing backlog queues."""
         self.backlogs = Backlogs(system)
+        self.outcomes = OutcomeRetries(config, self.backlogs, system)
 
     async def close(self) -> None:
         """Close the connections."""

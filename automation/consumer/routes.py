@@ -13,6 +13,7 @@ from components import stages
 from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.amqp_variables import RouteVariables
 from components.manifests.function import START_EVENT, start_source
+from components.settings.delivery import RESPONSES
 
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
@@ -23,6 +24,8 @@ NO_RECEIVER: Final = "nobody"
 COMMANDS: Final = "commands"
 CUSTOM_EVENTS: Final = "custom-events"
 """Names of routes, in addition to FUNCTION and WEBHOOK."""
+ISOLATED_OUTCOMES: Final = "outcomes:"
+"""Followed by a tenant, it names a subscriber. With a slash, that could be taken for a function."""
 
 _TENANT_SOURCE_PREFIX: Final = start_source("")
 _MAX_CACHED_CHARACTERS: Final = 256
@@ -47,6 +50,8 @@ class Destination(NamedTuple):
     """The function that responds, if the receiver is one."""
     fallback: "Destination | None" = None
     """The same function under its fallback name, if it may have that."""
+    outcome_tenant: str | None = None
+    """Set if the control plane reports the event in a callback. It is empty if the event has no tenant."""
 
     @property
     def public_url(self) -> str:
@@ -68,12 +73,16 @@ class Routes(RouteVariables):
         targets = []
         if not event_type or not self.service_types or event_type in self.service_types:
             subscriber = f"{COMMANDS}/{event_type if self.service_types else ''}"
-            targets.append(self._service_destination(COMMANDS, subscriber, self.service_url))
+            service = self._service_destination(COMMANDS, subscriber, self.service_url)
+            is_outcome = event_type in RESPONSES
+            targets.append(
+                service._replace(outcome_tenant=_read_owner(attributes)) if is_outcome else service
+            )
         if event_type == START_EVENT:
             source, subject = attributes.get("source", ""), attributes.get("subject", "")
             targets += filter(None, [_function_destination(self, source, subject)])
         elif event_type and self.service_types:
-            targets.append(self._custom_events_of(stages.owner_of(tenant_of(attributes))))
+            targets.append(self._custom_events_of(_read_owner(attributes)))
         for webhook_type, url in self.webhooks:
             if webhook_type == event_type:
                 subscriber = f"{WEBHOOK}/{event_type}"
@@ -88,7 +97,7 @@ class Routes(RouteVariables):
 
     def _custom_events_of(self, tenant: str) -> Destination:
         """Each tenant has its own slots and backlog, because the control plane limits tenants separately."""
-        if not _TENANT.fullmatch(tenant):
+        if not tenant:
             return self.custom_events
         return self._service_destination(CUSTOM_EVENTS, f"{CUSTOM_EVENTS}/{tenant}", self.custom_events.url)
 
@@ -104,6 +113,12 @@ class Routes(RouteVariables):
 
     def _service_destination(self, route: str, subscriber: str, url: str) -> Destination:
         return Destination(route, subscriber, SERVICE, url, self.service_timeout_seconds)
+
+
+def _read_owner(attributes: Mapping[str, str]) -> str:
+    """Return an event's tenant without its stage, or "" unless it can be part of a queue's name."""
+    tenant = stages.owner_of(tenant_of(attributes))
+    return tenant if _TENANT.fullmatch(tenant) else ""
 
 
 def _function_destination(routes: Routes, source: str, subject: str) -> Destination | None:

@@ -27,6 +27,10 @@ class Slots:
             self._released_before = self._released if second == self._second + 1 else Counter()
             self._second, self._released = second, Counter()
 
+    def count_busy(self, prefix: str) -> int:
+        """Return how many subscribers whose names have a prefix hold a slot."""
+        return sum(name.startswith(prefix) for name in self._used)
+
     def try_acquire(self, subscriber: str, limit: int) -> bool:
         """Take a slot if one is free and no earlier event waits for it."""
         if self._used[subscriber] >= limit or subscriber in self._waiters:

@@ -1,0 +1,114 @@
+"""Keeps the outcomes that a callback's receiver does not accept from delaying those of other tenants.
+
+All tenants normally share the slots and the backlog of each response type. After a failure, a tenant is
+*isolated*: its outcomes get their own, and only there does a backoff hold a slot.
+
+The control plane tells a refusal, which concerns one outcome, from an outage of the receiver. A refused
+outcome has the usual retries. During an outage, outcomes wait, and senders get 429 once too many do.
+"""
+
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Final
+
+from automation.consumer.backlogs import FULL_SHARE, Backlogs, Subscriber
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.routes import COMMANDS, ISOLATED_OUTCOMES
+from automation.consumer.slots import Slots
+from automation.dead_letters.causes import is_retryable_status
+from automation.errors import OutcomeRefused
+from components.manifests.trigger import MAX_PARALLELISM
+from components.settings.delivery import RESPONSES
+from kn_common.system import System
+
+MAX_OUTAGE_RETRIES: Final = 2
+"""How many of an outcome's retries an outage uses up. The others remain for a receiver that is recovering."""
+MAX_OUTAGE_SECONDS: Final = 24 * 3600.0
+"""Then an outcome becomes a dead letter. Without other outcomes, a refusal looks like an outage for ever."""
+_ISOLATION_SECONDS: Final = 60.0
+"""Longer than the longest backoff, so that every retry finds its tenant isolated."""
+_MIN_SLOTS: Final = 2
+
+
+@dataclass
+class _Isolation:
+    ends_at: float = 0.0
+    refused_until: float = 0.0
+    outage_started_at: float | None = None
+
+
+class OutcomeRetries:
+    """What one replica has learned from its deliveries of outcomes. Use it from one event loop only."""
+
+    def __init__(self, config: DispatcherConfig, backlogs: Backlogs, system: System) -> None:
+        self._config = config
+        self._backlogs = backlogs
+        self._system = system
+        self._isolations: dict[str, _Isolation] = {}
+        """By tenant, in the order in which they end."""
+
+    def find_subscriber(self, tenant: str) -> Subscriber | None:
+        """Return the subscriber for a tenant's outcomes, if the tenant is isolated."""
+        return Subscriber(ISOLATED_OUTCOMES + tenant) if self._find(tenant) else None
+
+    def record_success(self, tenant: str) -> None:
+        """Note that an outcome was accepted."""
+        if isolation := self._find(tenant):
+            isolation.outage_started_at = None
+
+    def record_failure(self, tenant: str, status: int) -> int:
+        """Isolate a tenant. During an outage, return the step of the backoff, and otherwise 0.
+
+        The step grows with the outage's duration, so that new outcomes do not start again with short delays.
+        """
+        isolation, now = self._find(tenant) or _Isolation(), self._system.monotonic()
+        isolation.ends_at = now + _ISOLATION_SECONDS
+        self._isolations[tenant] = self._isolations.pop(tenant, isolation)
+        if not _is_outage(status):
+            isolation.outage_started_at, isolation.refused_until = None, isolation.ends_at
+            return 0
+        if isolation.outage_started_at is None:
+            isolation.outage_started_at = now
+        first_waits = (now - isolation.outage_started_at) / (self._config.first_wait_seconds or 1)
+        return int(1 + first_waits).bit_length()
+
+    def is_refused(self, tenant: str) -> bool:
+        """Return whether a working receiver has recently refused one of a tenant's outcomes."""
+        isolation = self._find(tenant)
+        return isolation is not None and self._system.monotonic() < isolation.refused_until
+
+    def has_room(self, tenant: str) -> bool:
+        """Return whether the outcomes of a new event could wait. Without a tenant, they may be anyone's.
+
+        Refused outcomes do not count, because they must not stop the events that all tenants share.
+        """
+        if any(self._backlogs.is_full(f"{COMMANDS}/{event_type}") for event_type in RESPONSES):
+            return False
+        backlogs = self._backlogs.isolated_outcomes
+        if tenant and (tenant not in backlogs or self.is_refused(tenant)):
+            return True
+        waiting = [backlog for owner, backlog in backlogs.items() if not self.is_refused(owner)]
+        is_long = sum(backlog.size_bytes for backlog in waiting) >= FULL_SHARE * self._config.backlog_bytes
+        return not (is_long or any(backlog.is_full for backlog in waiting))
+
+    def _find(self, tenant: str) -> _Isolation | None:
+        isolations = self._isolations
+        while isolations and isolations[oldest := next(iter(isolations))].ends_at <= self._system.monotonic():
+            del isolations[oldest]
+        return isolations.get(tenant)
+
+
+def compute_limit(subscriber: Subscriber, slots: Slots) -> int:
+    """Return the concurrency limit of a subscriber that is no function.
+
+    Isolated tenants divide one limit. Otherwise hundreds of them would overrun a receiver after its outage.
+    """
+    if not subscriber.is_isolated:
+        return MAX_PARALLELISM
+    return max(_MIN_SLOTS, MAX_PARALLELISM // max(1, slots.count_busy(ISOLATED_OUTCOMES)))
+
+
+def _is_outage(status: int) -> bool:
+    """An unexpected error of the control plane may be caused by the event, so its retries must end."""
+    concerns_event = status in (OutcomeRefused.status, HTTPStatus.INTERNAL_SERVER_ERROR)
+    return is_retryable_status(status) and not concerns_event
