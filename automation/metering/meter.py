@@ -15,7 +15,7 @@ from automation.events.model import FunctionId
 from automation.metering import intervals
 from automation.metering.intervals import Interval
 from automation.metering.lifetimes import Lifetime, PodLifetimes
-from automation.metering.records import HOUR, key_of, load_record, start_of_hour
+from automation.metering.records import HOUR, is_record_key, key_of, load_record, start_of_hour
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
 from components.naming import USAGE
@@ -81,7 +81,7 @@ class UsageMeter:
     def delete_expired(self, should_stop: ShouldStop = lambda: False) -> int:
         """Delete the records that are older than the retention. Raises DependencyUnavailable."""
         oldest = key_of(start_of_hour(max(0, self._clock().timestamp() - self._retention_seconds)))
-        expired = list(takewhile(lambda key: key < oldest, self._objects.keys(USAGE)))
+        expired = list(takewhile(lambda key: key < oldest, filter(is_record_key, self._objects.keys(USAGE))))
         for key in takewhile(lambda _: not should_stop(), expired):
             self._objects.delete(key)
         return len(expired)

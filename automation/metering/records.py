@@ -3,6 +3,7 @@
 import contextlib
 import datetime
 import json
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -66,6 +67,11 @@ def load_record(hour: int, body: bytes | None) -> HourRecord:
 def start_of_hour(seconds: float) -> int:
     """Round a time down to a whole hour."""
     return int(seconds // HOUR * HOUR)
+
+
+def is_record_key(key: str) -> bool:
+    """Return whether `key_of` can return a key. An existing bucket may have others below the prefix."""
+    return re.fullmatch(rf"{USAGE}\d{{4}}-\d\d-\d\dT\d\d\.json", key) is not None
 
 
 def key_of(hour: int) -> str:

@@ -8,6 +8,7 @@ import contextlib
 import datetime
 import json
 import logging
+import re
 from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -35,6 +36,8 @@ UNKNOWN: Final = "unknown"
 _MAX_CHANGE_TIME: Final = datetime.timedelta(minutes=5)
 _ENVIRONMENT: Final = "_environment"
 """Stands for the tenant of a change that has none. No tenant has this ID, so no function gets the event."""
+_KEY: Final = re.compile(rf"{naming.AUDIT_EVENTS}\d{{8}}T[\d.]+/[0-9a-f-]+")
+"""An existing bucket may have other objects below the prefix."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -100,7 +103,7 @@ class AuditLog:
         Replicas may both send an event, under the same ID. Raises DependencyUnavailable.
         """
         count = 0
-        for key in self._objects.keys(naming.AUDIT_EVENTS):
+        for key in filter(_KEY.fullmatch, self._objects.keys(naming.AUDIT_EVENTS)):
             if should_stop() or self._broker is None:
                 break
             body = self._objects.get(key)
