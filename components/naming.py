@@ -75,6 +75,8 @@ LOGS: Final = "logs/"
 EXPIRING: Final = (CONTEXTS, BUILDS, "runs/", LOGS)
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
 
+CONTEXT_TENANT_POSITION: Final = 2
+"""The position of the tenant ID among the segments of a `context_folder`."""
 CONTEXT_SIZES: Final = f"{CONTEXTS}_sizes/"
 """Prefix of the empty objects that index uploads and contexts by tenant. No function has this name."""
 
@@ -355,7 +357,7 @@ def context_folder(third_party_id: str, parser_id: str) -> str:
 
 def tenant_of_context(key: str) -> str:
     """Return the tenant ID in the key of an upload or a build context."""
-    return key.split("/")[2]
+    return key.split("/")[CONTEXT_TENANT_POSITION]
 
 
 def revision_code_folder(stack: str) -> str:

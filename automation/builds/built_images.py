@@ -11,6 +11,7 @@ import re
 from collections.abc import Set
 from typing import Final
 
+from automation.concurrency.listings import TenantKeys
 from automation.errors import PlatformError
 from automation.events.model import Event
 from automation.functions.state import BuiltImage, FunctionState
@@ -20,6 +21,7 @@ from automation.source.image_layers import MAX_REUSE_AGE
 from components import naming
 
 _IMAGES_FOLDER: Final = "builds/images"
+TENANT_KEYS: Final = (TenantKeys(f"{_IMAGES_FOLDER}/"),)
 _LOG: Final = logging.getLogger(__name__)
 
 

@@ -19,10 +19,11 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from automation.api_types.builds import BuildJson, ScanJson
-from automation.concurrency.listings import TimeIndex
+from automation.concurrency.listings import ReadableBucket, TimeIndex
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
+from components import naming, stages
 
 PENDING: Final = "pending"
 RUNNING: Final = "running"
@@ -46,9 +47,11 @@ def status_of(status: BuildStatus) -> str:
     return status.value if status.value in STATUSES else PENDING
 
 
-_BUILDS: Final = "builds/"
+_BUILDS: Final = naming.BUILDS
+_ENTRIES: Final = f"{_BUILDS}entries/"
 INDEX: Final = TimeIndex(f"{_BUILDS}index/", f"{_BUILDS}tenants/", limit=20_000)
 """A list reads up to `limit` keys, which cover ten thousand builds."""
+TENANT_KEYS: Final = INDEX.tenant_keys
 _STARTED: Final = "started"
 _MAX_TIMESTAMP_MS: Final = 10**13
 """Time from which the keys count down, in milliseconds since 1970: the year 2286."""
@@ -166,7 +169,7 @@ def entry_key(build_id: str, job_name: str) -> str:
 
 def entries_folder(build_id: str) -> str:
     """Return the folder for entries with this build id."""
-    return f"builds/entries/{build_id}/"
+    return f"{_ENTRIES}{build_id}/"
 
 
 def builds_of_correlation(correlation_id: str) -> str:
@@ -248,3 +251,22 @@ def load_entry(body: bytes) -> Entry:
         return Entry(**{name: value for name, value in data.items() if name in field_names})
     except TypeError as error:
         raise ValueError(f"invalid build record: {error}") from error
+
+
+def find_keys(objects: ReadableBucket, tenant: str) -> Iterator[list[str]]:
+    """Yield the documents of a tenant's builds, and then their entries. All are named after the Job."""
+    jobs = {
+        key: job
+        for folder in (_BUILDS, naming.RETAINED_BUILDS)
+        for key in objects.keys(folder)
+        if (job := key.split("/")[-1].partition(".")[0]).startswith(naming.job_prefix(tenant))
+    }
+    entries = [
+        key
+        for key in jobs
+        if key.startswith((_ENTRIES, naming.retained_build_key(_ENTRIES)))
+        and stages.includes(tenant, json.loads(objects.get(key) or "{}").get("third_party_id", ""))
+    ]
+    own_jobs = {jobs[key] for key in entries}
+    yield [key for key in jobs.keys() - entries if jobs[key] in own_jobs]
+    yield entries

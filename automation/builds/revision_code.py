@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import IO, Final, cast
 
+from automation.concurrency.listings import TenantKeys
 from automation.errors import PlatformError, SourceNotFound
 from automation.events.model import Event, FunctionId
 from automation.functions.state import FunctionState
@@ -19,6 +20,10 @@ from automation.source.build_context import SPOOL_BYTES
 from automation.source.code import Code
 from components import naming
 
+TENANT_KEYS: Final = (
+    TenantKeys(naming.CONTEXT_SIZES),
+    TenantKeys(naming.CONTEXTS, naming.CONTEXT_TENANT_POSITION),
+)
 _SUFFIX: Final = ".tar.gz"
 _LOG: Final = logging.getLogger(__name__)
 

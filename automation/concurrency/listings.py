@@ -18,6 +18,32 @@ class Bucket(Protocol):
         """Yield the keys with a prefix that come after the key `after`, in ascending order."""
 
 
+class ReadableBucket(Bucket, Protocol):
+    """A bucket whose objects can also be read."""
+
+    def get(self, key: str) -> bytes | None:
+        """Return an object, or None if it does not exist."""
+
+
+@dataclass(frozen=True)
+class TenantKeys:
+    """Keys that contain a tenant ID. The module that writes them declares them as `TENANT_KEYS`."""
+
+    prefix: str
+    position: int | None = None
+    """The position of the ID among a key's segments, unless the ID follows the prefix."""
+
+    def find(self, objects: Bucket, tenant: str) -> list[str]:
+        """Return the keys of a tenant and its stages. With a `position`, it lists those of all tenants."""
+        if (position := self.position) is None:
+            return [key for prefix in tenant_prefixes(self.prefix, tenant) for key in objects.keys(prefix)]
+        return [
+            key
+            for key in objects.keys(self.prefix)
+            if abs(position) < len(segments := key.split("/")) and stages.includes(tenant, segments[position])
+        ]
+
+
 class Scan:
     """Iterates over the first `limit` names, and remembers whether there were more."""
 
@@ -46,6 +72,11 @@ class TimeIndex:
     shared: str
     by_tenant: str
     limit: int = MAX_SCANNED
+
+    @property
+    def tenant_keys(self) -> tuple[TenantKeys, ...]:
+        """Both folders."""
+        return TenantKeys(self.by_tenant), TenantKeys(self.shared, self.shared.count("/") + 1)
 
     def keys_for(self, name: str) -> tuple[str, str]:
         """Return the keys under which a name is stored."""

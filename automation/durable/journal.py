@@ -154,14 +154,14 @@ class Journal:
 
     def delete(self, run: str) -> None:
         """Delete a run that has a final snapshot. Concurrent readers see it as finished or missing."""
-        keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
+        keys = list(self._objects.keys(locate_journal(run)))
         list(self._threads.map(self._objects.delete, keys[1:-1]))
         for key in (*keys[:1], *keys[1:][-1:]):
             self._objects.delete(key)
 
     def delete_remains(self, run: str) -> None:
         """Delete objects left by an interrupted `delete`, unless a new run with this ID has started."""
-        keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
+        keys = list(self._objects.keys(locate_journal(run)))
         if _key(run, 0) not in keys:
             list(self._threads.map(self._objects.delete, keys))
 
@@ -232,6 +232,11 @@ def _apply_entries(execution: Execution, entries: Iterable[Entry]) -> None:
     for entry in entries:
         with suppress(RequestRejected):
             execution.apply(entry)
+
+
+def locate_journal(run: str) -> str:
+    """Return the folder of a run's journal."""
+    return f"{JOURNALS}{run}/"
 
 
 def _key(run: str, number: int) -> str:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from automation.concurrency.listings import first_keys_per_folder, tenant_prefixes
+from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
 from automation.errors import Saturated
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
@@ -20,6 +20,7 @@ _JSON: Final = "application/json"
 
 OPEN: Final = DURABLE_RUNS + "open/"
 ASKING: Final = DURABLE_RUNS + "asking/"
+TENANT_KEYS: Final = (TenantKeys(OPEN), TenantKeys(ASKING))
 MAX_OPEN_RUNS: Final = MAX_RUNS
 """Maximum number of open runs of one function."""
 COUNT_CACHE_SECONDS: Final = 5.0
@@ -115,3 +116,8 @@ def _open_folder(function: FunctionId) -> str:
 
 def _open_key(function: FunctionId, open_run: OpenRun) -> str:
     return f"{_open_folder(function)}{open_run.revision}/{open_run.run}"
+
+
+def parse_run_id(key: str) -> str:
+    """Return the run of a key below OPEN."""
+    return key.rpartition("/")[2]

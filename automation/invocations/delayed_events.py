@@ -17,6 +17,7 @@ from itertools import islice
 from typing import Final, Protocol
 from urllib.parse import quote, unquote
 
+from automation.concurrency.listings import TenantKeys
 from automation.concurrency.requesters import PLATFORM, requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import BacklogFull
@@ -28,6 +29,8 @@ from automation.ports import ObjectStore
 from components.naming import DELAYED_EVENTS
 from kn_common.system import System
 
+_PREFIX: Final = f"{DELAYED_EVENTS}_"
+TENANT_KEYS: Final = (TenantKeys(_PREFIX),)
 TASK: Final = "delayed-events"
 IDLE_SECONDS: Final = 30.0
 MAX_IMMEDIATE_EVENTS: Final = 50
@@ -153,8 +156,10 @@ class DelayedEvents:
         after = ""
         while key := next(self._objects.keys(DELAYED_EVENTS, after), ""):
             tenant_id = unquote(key.removeprefix(DELAYED_EVENTS).partition("/")[0][1:])
-            yield tenant_id
-            after = f"{_folder_of(tenant_id)}~"
+            after = key
+            if key.startswith(_folder_of(tenant_id)):  # Any other object is not the platform's.
+                yield tenant_id
+                after = max(key, f"{_folder_of(tenant_id)}~")
 
     def _load(self, tenant_id: str) -> _Batch:
         """Return a tenant's oldest events."""
@@ -193,7 +198,7 @@ def discard(objects: ObjectStore, tenant_id: str) -> None:
 
 def _folder_of(tenant_id: str) -> str:
     """Return a tenant's folder. Without tenant isolation, the ID may be empty or any string."""
-    return f"{DELAYED_EVENTS}_{quote(tenant_id[:200], safe='', errors='replace')}/"
+    return f"{_PREFIX}{quote(tenant_id[:200], safe='', errors='replace')}/"
 
 
 def _split(events: Sequence[Message]) -> Iterator[list[str]]:

@@ -15,6 +15,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
+from automation.concurrency.listings import ReadableBucket
 from automation.errors import (
     DependencyUnavailable,
     InvocationInProgress,
@@ -112,7 +113,7 @@ class SignedInvocations:
             _LOG.warning("failed to store the response of a signed invocation", exc_info=error)
 
 
-def find_keys(objects: ObjectStore, tenant: str) -> list[str]:
+def find_keys(objects: ReadableBucket, tenant: str) -> list[str]:
     """Return the keys of a tenant's responses. It reads all replies. Raises DependencyUnavailable."""
 
     def is_own(key: str) -> bool:

@@ -19,14 +19,17 @@ from functools import partial
 from itertools import groupby, islice, takewhile
 from typing import Final, NamedTuple, Protocol, Self
 
+from automation.concurrency.listings import TenantKeys
 from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import now_ns
 from automation.ports import ObjectStore
-from automation.quotas.storage_budget import StorageBudget, compute_cost
+from automation.quotas.storage_budget import StorageBudget, compute_cost, locate_budgets
 from kn_common.system import REAL, System
 
 FOLDER: Final = "logs/"
+_LINES: Final = f"{FOLDER}_lines/"
+TENANT_KEYS: Final = (TenantKeys(FOLDER), TenantKeys(_LINES), locate_budgets(FOLDER))
 SPAN: Final = 300 * SECOND
 MINUTE: Final = 60 * SECOND
 HOUR: Final = 60 * MINUTE
@@ -203,4 +206,4 @@ def _sort_key(line: PodLine) -> tuple[int, str]:
 
 
 def _folder(function: FunctionId) -> str:
-    return f"{FOLDER}_lines/{function}/"
+    return f"{_LINES}{function}/"

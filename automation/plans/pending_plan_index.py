@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 
 from automation.api_types.common import OwnedJson
 from automation.api_types.plans import PendingPlanJson
+from automation.concurrency.listings import Bucket, TenantKeys
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
@@ -210,3 +211,11 @@ def _object_name(function: FunctionId, pending: PendingApproval) -> str:
 def _sortable_time(time: datetime.datetime) -> str:
     """Format a time as a string that sorts chronologically."""
     return f"{time.astimezone(datetime.UTC):%Y%m%dT%H%M%SZ}"
+
+
+def find_keys(objects: Bucket, tenant: str) -> Iterator[list[str]]:
+    """Yield the keys of a tenant's stored events, and then those of their plans."""
+    plans = TenantKeys(FOLDER, -3).find(objects, tenant)
+    events = {EVENTS_FOLDER + key.split("/")[-1] for key in plans}
+    yield [key for key in objects.keys(EVENTS_FOLDER) if key in events]
+    yield plans

@@ -13,10 +13,12 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
+from automation.concurrency.listings import TenantKeys
 from automation.functions.state import Deployment, FunctionState
 
 CHAINS_PREFIX: Final = "provenance/"
 """Key prefix of the chains. Unlike objects under `builds/`, they outlive build contexts."""
+TENANT_KEYS: Final = (TenantKeys(CHAINS_PREFIX, -3),)
 
 _HEX: Final = re.compile(r"[0-9a-f]{64}")
 _SHA256: Final = "sha256:"

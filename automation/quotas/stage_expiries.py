@@ -7,10 +7,14 @@ Concurrent writers therefore never leave a stage without an expiry. If several r
 
 import datetime
 from dataclasses import dataclass
+from typing import Final
 
+from automation.concurrency.listings import TenantKeys
 from automation.ports import ObjectStore
 from components import naming, stages
 from kn_common.system import System
+
+TENANT_KEYS: Final = (TenantKeys(naming.TEMPORARY_STAGES),)
 
 
 @dataclass(frozen=True)

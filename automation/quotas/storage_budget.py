@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from automation.concurrency.documents import Document, Documents
+from automation.concurrency.listings import TenantKeys
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from components import stages
@@ -43,6 +44,11 @@ def compute_cost(size: int, inodes: int) -> int:
     return max(size + inodes * _BLOCK_BYTES, inodes * BYTES_PER_INODE)
 
 
+def locate_budgets(root: str) -> TenantKeys:
+    """Return the keys of the budgets below a root."""
+    return TenantKeys(f"{root}{FOLDER}/", -1)
+
+
 class StorageBudget:
     """The budgets of all tenants. A `limit` of 0 bytes means none. Methods raise DependencyUnavailable."""
 
@@ -62,7 +68,7 @@ class StorageBudget:
         self._capacity = limit / (days + 1)
         self._objects = objects
         self._documents = Documents(objects, system)
-        self._folder = f"{root}{FOLDER}/"
+        self._folder = locate_budgets(root).prefix
         self._system = system
         self._advances = Counter[str]()
         self._lock = system.lock()

@@ -11,10 +11,12 @@ from collections.abc import Callable
 from typing import Final
 
 from automation.errors import DependencyUnavailable
+from automation.logs import stored_logs
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.quotas import storage_budget
 from automation.retention.expiry import AgingObjects, delete_older
 from automation.retention.holds import Holds
+from automation.runs import invocation_history, record
 from components.manifests.storage_volume import REMEDY, REPORT_SECONDS, WARNING_SHARE, FreeSpace
 from components.settings.storage import StorageSettings
 from kn_common.expiring_cache import ExpiringCache
@@ -27,10 +29,7 @@ _CODE_SHARE: Final = 0.05
 _REPORT_DELAY_SECONDS: Final = 5 * REPORT_SECONDS
 """How long a volume that was full may take to write its report again."""
 _MIN_AGE: Final = datetime.timedelta(minutes=10)
-_DETAIL: Final = (
-    "logs/",
-    *(f"runs/{name}" for name in ("call", "correlated/", "functions/", "latest/", "tenants/", "entries/")),
-)
+_DETAIL: Final = (stored_logs.FOLDER, *invocation_history.EVICTABLE, *record.EVICTABLE)
 """Logs, invocation histories and finished runs, each after its indexes."""
 _LOG: Final = logging.getLogger(__name__)
 

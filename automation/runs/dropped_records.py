@@ -9,15 +9,16 @@ import datetime
 from itertools import islice
 from typing import Final
 
-from automation.concurrency.listings import MAX_SCANNED, tenant_prefixes
+from automation.concurrency.listings import MAX_SCANNED, TenantKeys, tenant_prefixes
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
-from automation.quotas.storage_budget import StorageBudget
-from automation.runs.record import reverse_timestamp
+from automation.quotas.storage_budget import StorageBudget, locate_budgets
+from automation.runs.record import ROOTS, reverse_timestamp
 from automation.runs.store import Query
 
 WINDOW: Final = datetime.timedelta(days=1)
 _PREFIX: Final = "runs/dropped/"
+TENANT_KEYS: Final = (TenantKeys(_PREFIX), locate_budgets(ROOTS[0]))
 
 
 class DroppedRecords:

@@ -13,7 +13,6 @@ from typing import Final, NamedTuple, Self
 
 from automation.concurrency.documents import Document
 from automation.runs.record import MAX_ENTRIES, Entry, IndexEntry, Run, fold, milliseconds
-from automation.runs.retention import RETENTION
 
 FAILURE_WINDOW: Final = datetime.timedelta(days=1)
 MAX_RUNS: Final = 30
@@ -87,11 +86,13 @@ class FailureSummary:
         totalled_until = self._document.get("totalled_until", 0)
         return sorted(item for item in set(attempts) - set(self.attempts) if item.at_ms > totalled_until)
 
-    def add_attempts(self, added: Collection[Attempt], now: datetime.datetime) -> None:
+    def add_attempts(
+        self, added: Collection[Attempt], now: datetime.datetime, retention: datetime.timedelta
+    ) -> None:
         """Count failures."""
         if not added:
             return
-        expired, totals = milliseconds(now - RETENTION), self._document.get("totals", {})
+        expired, totals = milliseconds(now - retention), self._document.get("totals", {})
         attempts = sorted(attempt for attempt in {*self.attempts, *added} if attempt.at_ms > expired)
         excess: dict[str, list[Attempt]] = {attempt.run_id: [] for attempt in attempts[:-MAX_ATTEMPTS]}
         listed = self._document["attempts"] = list[Attempt]()

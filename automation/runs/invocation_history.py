@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
 from automation.api_types.runs import ColdStartsJson
-from automation.concurrency.listings import Scan, TimeIndex
+from automation.concurrency.listings import Scan, TenantKeys, TimeIndex
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
@@ -64,6 +64,10 @@ _MAX_READS: Final = 8
 _INVOCATIONS_PREFIX: Final = "runs/calls/"
 _REPLAY_REPORTS_PREFIX: Final = "runs/trials/"
 _RECENTLY_INVOKED: Final = TimeIndex("runs/called/", "runs/called-by-tenant/")
+_HISTORY_KEYS: Final = (*_RECENTLY_INVOKED.tenant_keys, TenantKeys(_INVOCATIONS_PREFIX, -2))
+TENANT_KEYS: Final = (*_HISTORY_KEYS, TenantKeys(_REPLAY_REPORTS_PREFIX))
+EVICTABLE: Final = tuple(keys.prefix for keys in _HISTORY_KEYS)
+"""The prefixes of histories, after those of their indexes."""
 _MAX_KEY_CHARACTER: Final = "~"
 """Sorts after every other character in a key."""
 _LOG: Final = logging.getLogger(__name__)
@@ -272,8 +276,9 @@ class InvocationHistory:
         self._objects.update(key, merge)
 
     def _merge(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> list[InvocationRecord]:
+        retention = datetime.timedelta(days=self._settings.storage.context_days)
         return merge_invocations(
-            invocations, history_settings_of(state.deployment, self._settings), self._now()
+            invocations, history_settings_of(state.deployment, self._settings), self._now(), retention
         )
 
     def _list_safely(self, function: FunctionId) -> list[InvocationRecord]:

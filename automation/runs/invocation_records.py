@@ -17,7 +17,7 @@ from automation.events.model import FunctionId
 from automation.logs.invocation_lines import HANDLED, NOT_HANDLED, invocation_end_record
 from automation.logs.lines import PodLine, request_of, timestamp_of
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
-from automation.runs.retention import MAX_INVOCATIONS, MAX_STORED_BYTES, MIN_PER_REVISION, RETENTION
+from automation.runs.retention import MAX_INVOCATIONS, MAX_STORED_BYTES, MIN_PER_REVISION
 from automation.runs.starts import Start
 from components import naming
 from components.manifests.invocation_history import HistorySettings
@@ -42,6 +42,8 @@ _SAMPLE_FIELD_TYPES: Final[Mapping[str, Any]] = {
 _ID_PREFIX_LENGTH: Final = 3
 
 Json = Mapping[str, Any]
+_MAX_DURATION_MS: Final = 7 * 24 * 3600 * 1000.0
+"""Limits the duration that a pod can report."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -172,11 +174,14 @@ class PodInvocationBuffer:
 
 
 def merge_invocations(
-    invocations: Iterable[InvocationRecord], history_settings: HistorySettings, now: datetime.datetime
+    invocations: Iterable[InvocationRecord],
+    history_settings: HistorySettings,
+    now: datetime.datetime,
+    retention: datetime.timedelta,
 ) -> list[InvocationRecord]:
     """Return the invocations to retain, newest first. Only the last one for each event is retained."""
     by_event: dict[tuple[str, str], InvocationRecord] = {}
-    oldest, latest = milliseconds(now - RETENTION), milliseconds(now + datetime.timedelta(hours=1))
+    oldest, latest = milliseconds(now - retention), milliseconds(now + datetime.timedelta(hours=1))
     for invocation in sorted(
         (item for item in invocations if oldest < item.at < latest), key=lambda item: item.at
     ):
@@ -295,7 +300,7 @@ def parse_sample(document: Json, mask: Iterable[object], revision: int | None) -
         error = document.get("error", {})
         yield InvocationRecord(
             at=int(document["at"]),
-            ms=min(max(0.0, float(document["ms"])), RETENTION.total_seconds() * 1000),
+            ms=min(max(0.0, float(document["ms"])), _MAX_DURATION_MS),
             event=TriggeringEvent.of({**document["event"], "subject": document["subject"]}),
             revision=revision,
             code=_truncate(error.get("code", "")),

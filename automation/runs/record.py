@@ -25,7 +25,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple, Self
 
 from automation.api_types.runs import LogLineJson, RunDetailsJson, RunEventJson, RunExtrasJson, RunJson
-from automation.concurrency.listings import TimeIndex
+from automation.concurrency.listings import Bucket, TenantKeys, TimeIndex
 from automation.events import model, untrusted_json
 from automation.events.model import FunctionId
 from automation.logs import lines
@@ -40,6 +40,16 @@ ENTRIES: Final = "entries/"
 BY_FUNCTION: Final = "functions/"
 LATEST: Final = "latest/"
 INDEXES: Final = {root: TimeIndex(root + LATEST, f"{root}tenants/") for root in ROOTS}
+TENANT_KEYS: Final = tuple(
+    keys
+    for root, index in INDEXES.items()
+    for keys in (TenantKeys(root + model.CORRELATED, -4), TenantKeys(root + BY_FUNCTION), *index.tenant_keys)
+)
+EVICTABLE: Final = (
+    *(keys.prefix for keys in TENANT_KEYS if keys.prefix.startswith(ROOTS[0])),
+    ROOTS[0] + ENTRIES,
+)
+"""The prefixes of the runs that are not durable, after those of their indexes."""
 MAX_ENTRIES: Final = 100
 """Maximum number of entries read for one run. The latest are read."""
 
@@ -418,6 +428,13 @@ def sort_key(run: Run, *, of_one: bool) -> str:
 def entries_prefix(run: str) -> str:
     """Return the key prefix of a run's entries, without its root."""
     return f"{ENTRIES}{run}/"
+
+
+def find_run_ids(objects: Bucket, tenant: str) -> set[str]:
+    """Return the IDs of a tenant's indexed runs. Raises DependencyUnavailable."""
+    return {
+        key.split("/")[-2] for root in ROOTS for key in TenantKeys(root + BY_FUNCTION).find(objects, tenant)
+    }
 
 
 def event_key(run: str) -> str:

@@ -1,6 +1,5 @@
-"""How many of a function's invocations its history retains, and for how long."""
+"""How many of a function's invocations its history retains."""
 
-import datetime
 from typing import Final
 
 MAX_INVOCATIONS: Final = 500
@@ -9,4 +8,3 @@ MIN_PER_REVISION: Final = 20
 """Number of each revision's invocations that later ones do not displace. They are evidence for a rollback."""
 MAX_STORED_BYTES: Final = 1024 * 1024
 """Maximum size of a function's invocation history in the bucket."""
-RETENTION: Final = datetime.timedelta(days=7)

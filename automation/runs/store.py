@@ -98,7 +98,7 @@ class RunStore:
         self._writes: dict[Callable[[float], bool], FunctionId] = {}
         """The writes in progress, by the function that waits for their end."""
         self.budget = budget or StorageBudget(objects, record.ROOTS[0], system=system)
-        self.summaries = SummaryStore(objects, clock, system)
+        self.summaries = SummaryStore(objects, clock, self.budget.retention_seconds, system)
 
     def add(self, entries: Iterable[Entry], event: bytes | None = None) -> None:
         """Store entries, and their run's event unless it is too large. Idempotent.
@@ -305,9 +305,9 @@ class RunStore:
         events = {*with_event, *(run_id for run_id, (_, has_event) in runs.items() if has_event)}
 
         def change(summary: FailureSummary) -> bool:
-            summary.add_attempts(attempts := select_attempts(summary), now := self._clock())
-            oldest = now - datetime.timedelta(seconds=self.budget.retention_seconds)
-            return summary.add_entries(added, events, oldest) or bool(attempts)
+            now, retention = self._clock(), datetime.timedelta(seconds=self.budget.retention_seconds)
+            summary.add_attempts(attempts := select_attempts(summary), now, retention)
+            return summary.add_entries(added, events, now - retention) or bool(attempts)
 
         self.summaries.update(function, change)
 

@@ -11,13 +11,14 @@ from itertools import takewhile
 from typing import Final
 
 from automation.concurrency.documents import Document, Documents
+from automation.concurrency.listings import TenantKeys
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.runs.failure_summary import FailureSummary
-from automation.runs.retention import RETENTION
 from kn_common.system import REAL, System
 
 _FOLDER: Final = "runs/failures/"
+TENANT_KEYS: Final = (TenantKeys(_FOLDER),)
 _CHANGES: Final = "runs/failure-changes"
 _MAX_CHANGES: Final = 5000
 _CHANGE_SECONDS: Final = 60
@@ -30,11 +31,16 @@ class SummaryStore:
     """The summaries of all functions. Thread-safe. Methods raise DependencyUnavailable."""
 
     def __init__(
-        self, objects: ObjectStore, clock: Callable[[], datetime.datetime], system: System = REAL
+        self,
+        objects: ObjectStore,
+        clock: Callable[[], datetime.datetime],
+        retention_seconds: float,
+        system: System = REAL,
     ) -> None:
         self._objects = objects
         self._documents = Documents(objects, system)
         self._clock = clock
+        self._retention_seconds = retention_seconds
         self._system = system
 
     def read(self, function: FunctionId) -> FailureSummary:
@@ -69,7 +75,7 @@ class SummaryStore:
             if (now := int(self._clock().timestamp())) >= changes.get(str(function), 0) + _CHANGE_SECONDS:
                 changes[str(function)] = now
                 for position, name in enumerate(sorted(changes, key=lambda name: -changes[name])):
-                    if position >= _MAX_CHANGES or changes[name] < now - RETENTION.total_seconds():
+                    if position >= _MAX_CHANGES or changes[name] < now - self._retention_seconds:
                         del changes[name]
 
         if self._documents.update(_key(function), lambda document: change(FailureSummary(document))):

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
+from automation.concurrency.listings import ReadableBucket, TenantKeys
 from automation.events.model import FunctionId
 from automation.functions import serialization
 from automation.functions.pending_approval import PendingApproval
@@ -22,6 +23,7 @@ SET: Final = "secret.set"
 """The type of a change in the list of plans, and its action in audit events."""
 
 _RECORDS: Final = "builds/secret-changes/"
+TENANT_KEYS: Final = (TenantKeys(naming.SECRET_CHANGES),)
 _MAX_LISTED_FUNCTIONS: Final = 15
 
 
@@ -187,7 +189,7 @@ class SecretChangeStore:
             yield OpenChange(FunctionId(tenant, name), at, change_id)
 
 
-def find_keys(objects: ObjectStore, tenant: str) -> list[str]:
+def find_keys(objects: ReadableBucket, tenant: str) -> list[str]:
     """Return the keys of a tenant's records. It reads those of all tenants. Raises DependencyUnavailable."""
     changes = ((key, _load(objects.get(key))) for key in objects.keys(_RECORDS))
     return [key for key, change in changes if change and change.owner.matches(tenant)]

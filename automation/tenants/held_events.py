@@ -11,16 +11,17 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
-from automation.concurrency.listings import first_keys_per_folder, tenant_prefixes
+from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.dependencies import Dependencies
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.model import FunctionId
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected
-from automation.quotas.storage_budget import StorageBudget, compute_cost
+from automation.quotas.storage_budget import StorageBudget, compute_cost, locate_budgets
 
 FOLDER: Final = "runs/held/"
+TENANT_KEYS: Final = (TenantKeys(FOLDER), locate_budgets(FOLDER))
 DAILY_BYTES: Final = 2**30
 """How much one tenant can add in a day."""
 _BATCH_EVENTS: Final = 100

@@ -20,6 +20,8 @@ from components.manifests.invocation_history import HistorySettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
 
+WEEK = datetime.timedelta(days=7)
+
 
 def make_invocation(world, number, **fields):
     sample = {"headers": {}, "body": json.dumps({"order": number}), "answer": '"paid"', "mask": []}
@@ -100,7 +102,10 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
         for number in range(1, 2400)
     ]
     retained = invocation_records.merge_invocations(
-        [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
+        [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many],
+        HistorySettings(),
+        world.clock(),
+        WEEK,
     )
     assert (len(retained), sum(bool(invocation.sample) for invocation in retained), retained[-1]) == (
         2 * retention.MAX_INVOCATIONS,
@@ -115,11 +120,11 @@ def test_busy_revision_does_not_displace_all_earlier_invocations(count, body_byt
     earlier = [make_invocation(world, -5000 - number, revision=1) for number in range(5)]
     later = [make_invocation(world, -number, revision=2, sample=sample) for number in range(count)]
 
-    merged = invocation_records.merge_invocations([*earlier, *later], HistorySettings(), world.clock())
+    merged = invocation_records.merge_invocations([*earlier, *later], HistorySettings(), world.clock(), WEEK)
     stored = invocation_records.loads(invocation_records.dumps(merged))
 
     assert [item for item in stored if item.revision == 1] == [item.without_sample() for item in earlier]
-    assert invocation_records.merge_invocations(stored, HistorySettings(), world.clock()) == stored
+    assert invocation_records.merge_invocations(stored, HistorySettings(), world.clock(), WEEK) == stored
 
 
 def test_stored_history_is_bounded_before_compression(world):

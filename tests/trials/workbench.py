@@ -84,7 +84,9 @@ class Workbench:
             for sample in server.records("samples")
             for invocation in parse_sample(sample, sample["mask"], 1)
         ]
-        invocations = merge_invocations(samples, HistorySettings(), datetime.datetime.now(datetime.UTC))
+        invocations = merge_invocations(
+            samples, HistorySettings(), datetime.datetime.now(datetime.UTC), datetime.timedelta(days=7)
+        )
         return sorted(invocations, key=lambda call: int(call.event.id[1:]))
 
     def report(

@@ -149,3 +149,17 @@ async def test_object_that_was_written_after_its_listing_stays(world):
         False,
     ]
     assert world.files().keys() == {"runs/calls/1"}
+
+
+@pytest.mark.parametrize(("days", "count"), [(2, 1), (7, 3), (30, 4)])
+async def test_history_and_failure_summary_follow_the_retention_period(days, count, world):
+    world.reconfigure(storage=replace(world.settings.storage, context_days=days))
+    world.run("deploy v1")
+    for _ in range(4):
+        world.clock.forward(days=3)
+        await world.invoke(world.function, failures=1, lines=1)
+        await world.store_traffic()
+
+    history = world.parts.invocation_history.list_invocations(world.function)
+    assert len({invocation.at for invocation in history}) == count
+    assert len(world.parts.runs.summaries.read(world.function).attempts) == count
