@@ -113,7 +113,7 @@ def _run(folder: Path, *command: str) -> None:
         raise PeerUnavailable(f"{' '.join(command)}: {error.stderr.strip()[-300:]}") from error
 
 
-def _ensure_installed(language: str, peer: Peer) -> Path:
+def ensure_installed(language: str, peer: Peer) -> Path:
     """Install a peer and its function if necessary, and return the folder. Raises PeerUnavailable."""
     folder = CACHE_FOLDER / f"{language}-{peer.maker}-{peer.version}"
     marker = folder / "installed"
@@ -146,7 +146,7 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[st
     sides, web, skipped = {}, {}, {}
     for peer in PEERS[runtime.language]:
         try:
-            folder = _ensure_installed(runtime.language, peer)
+            folder = ensure_installed(runtime.language, peer)
         except PeerUnavailable as error:
             skipped[peer.maker] = str(error)
             continue

@@ -1,4 +1,4 @@
-"""Keeps the subscription index and the cache of functions' states in sync with the cluster, in a dedicated thread.
+"""Keeps the subscription index and the cached states in sync with the cluster, in a dedicated thread.
 
 Every replica does this, because any of them may receive the next event. Events are rejected for redelivery
 until the first list is read. After that, the last known state applies while the API server is unavailable,

@@ -33,7 +33,7 @@ BASELINE: Final = "120b5d4d"
 PREVIOUS_RELEASE: Final = "e7e5563e"
 _START_SECONDS: Final = 60
 _NEW_STACK: Final = DeliverySettings(parser_start_reply=False)
-_REPLAY_VARIABLES: Final = {
+REPLAY_VARIABLES: Final = {
     "DLQ_NAME": ARGS.dead_letter_queue,
     "TARGET_QUEUE": ARGS.events_queue,
     "REPLAY_INTERVAL_SECONDS": str(_NEW_STACK.dead_letter_replay_seconds),
@@ -68,7 +68,7 @@ class Setup:
         """Return the process IDs of RabbitMQ, the function's wrapper, and the storage and API server."""
         descendants = psutil.Process().children(recursive=True)
         return {
-            "rabbitmq": [process.pid for process in descendants if _name(process) == "beam.smp"],
+            "rabbitmq": list_rabbitmq_processes(),
             "wrapper": [process.pid for process in descendants if self._serves_function(process)],
             "emulator": [self.session.pids[PLATFORM]],
         }
@@ -80,6 +80,11 @@ class Setup:
         return False
 
 
+def list_rabbitmq_processes() -> list[int]:
+    """Return the process IDs of the RabbitMQ servers that this process has started."""
+    return [child.pid for child in psutil.Process().children(recursive=True) if _name(child) == "beam.smp"]
+
+
 def _name(process: psutil.Process) -> str:
     with suppress(psutil.Error):
         return str(process.name())
@@ -87,7 +92,9 @@ def _name(process: psutil.Process) -> str:
 
 
 @asynccontextmanager
-async def _run(setup: Setup, root: Path, module: str, variables: Mapping[str, str]) -> AsyncIterator[int]:
+async def run_program(
+    setup: Setup, root: Path, module: str, variables: Mapping[str, str]
+) -> AsyncIterator[int]:
     """Run a program of the release in `root`, and yield its process ID when it is ready."""
     log_file = setup.folder / f"{module}-{variables['PORT']}.log"
     with log_file.open("wb") as log:
@@ -131,7 +138,7 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
         return
     with reserve_port() as port:
         variables = service_environment(session.addresses, port) | variables
-        async with _run(setup, root, "service", variables) as pid:
+        async with run_program(setup, root, "service", variables) as pid:
             yield f"http://127.0.0.1:{port}", pid
 
 
@@ -148,17 +155,17 @@ async def amqp_path(
         urls = [f"http://127.0.0.1:{port}" for port in ports]
         vhost = stack.enter_context(setup.virtual_host(backlog_bytes or ARGS.backlog_bytes))
         service_url, service = await stack.enter_async_context(_run_service(setup, root, urls[0]))
-        variables = _consumer_variables(setup, vhost, service_url, is_baseline=root.name == BASELINE)
+        variables = consumer_variables(setup, vhost, service_url, is_baseline=root.name == BASELINE)
         if not tls:
             variables["RABBITMQ_URL"] = f"amqp://{setup.rabbit.host}:{setup.rabbit.amqp_port}/{vhost}"
             del variables["RABBITMQ_CA_FILE"]
         if backlog_bytes:
             variables["BACKLOG_BYTES"] = str(backlog_bytes)
-            replay = variables | _REPLAY_VARIABLES | {"PORT": str(stack.enter_context(reserve_port()))}
-            await stack.enter_async_context(_run(setup, root, "service.dead_letters", replay))
+            replay = variables | REPLAY_VARIABLES | {"PORT": str(stack.enter_context(reserve_port()))}
+            await stack.enter_async_context(run_program(setup, root, "service.dead_letters", replay))
         consumers = [
             await stack.enter_async_context(
-                _run(setup, root, "service.consumer", variables | {"PORT": str(port)})
+                run_program(setup, root, "service.consumer", variables | {"PORT": str(port)})
             )
             for port in ports
         ]
@@ -167,7 +174,9 @@ async def amqp_path(
         )
 
 
-def _consumer_variables(setup: Setup, vhost: str, service_url: str, *, is_baseline: bool) -> dict[str, str]:
+def consumer_variables(
+    setup: Setup, vhost: str, service_url: str, *, is_baseline: bool = False
+) -> dict[str, str]:
     (setup.folder / "guest").write_text("guest")
     return {
         "PATH": os.environ["PATH"],

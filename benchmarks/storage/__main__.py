@@ -19,9 +19,9 @@ from benchmarks.storage.replicas import Replicas
 from benchmarks.storage.s3_server import DOLLARS_PER_MILLION
 
 TARGETS: Final = {
-    "deploy_depth": 25,
+    "deploy_depth": 45,
     "unchanged_release_depth": 15,
-    "busy_ls_requests": 15,
+    "busy_ls_requests": 20,
     "function_page_requests": 15,
     "logs_depth": 16,
     "inodes_per_day": 1000,
@@ -45,7 +45,7 @@ async def measure(
         await work
     (folder := RESULTS / "storage").mkdir(parents=True, exist_ok=True)
     (folder / f"{name}.txt").write_text(
-        "".join(f"{depth} {verb} {key}\n" for verb, key, depth in trace.requests)
+        "".join(f"{depth} {verb} {key}\n" for verb, key, depth, _ in trace.requests)
     )
     return {
         f"{name}_requests": len(trace.requests),

@@ -19,11 +19,9 @@ from automation.functions import serialization
 from automation.settings import AutomationSettings
 from benchmarks.storage.s3_server import S3Server
 from components.settings.release_defaults import CURRENT_DEFAULTS
-from components.settings.storage import StorageSettings
-from kn_common.variables import to_variables
 from local import stack_configuration
 from local.api_tokens import tokens_file
-from local.emulator.addresses import ACCESS_KEY, SECRET_KEY, Addresses
+from local.emulator.addresses import Addresses
 from local.processes import ROOT, Session
 from local.settings import service_environment
 from service.config.settings import read
@@ -117,13 +115,9 @@ async def start_environment() -> AsyncIterator[Environment]:
         folder, s3 = Path(cleanup.enter_context(tempfile.TemporaryDirectory())), S3Server()
         await cleanup.enter_async_context(s3.serve())
         (folder / "skipped").touch()
-        aws = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
-        aws |= {"AWS_ENDPOINT_URL": s3.url, "AWS_EC2_METADATA_DISABLED": "true"}
-        cleanup.enter_context(patch.dict(os.environ, aws))
+        cleanup.enter_context(patch.dict(os.environ, s3.aws_variables))
         variables = {
-            **aws,
-            **to_variables(StorageSettings, endpoint=s3.url, expiry=""),  # AWS has lifecycle rules.
-            "PULUMI_BACKEND_URL": f"s3://state?endpoint={s3.url}&use_path_style=true&region=us-west-2",
+            **s3.service_variables,
             "BUILD_RATE": "0",
             "THIRD_PARTY_BUILD_RATE": "0",
             "SKIPPED_SECONDS_FILE": str(folder / "skipped"),

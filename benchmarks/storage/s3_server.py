@@ -22,7 +22,10 @@ from xml.sax.saxutils import escape
 import psutil
 from aiohttp import web
 
+from components.settings.storage import StorageSettings
 from kn_common.system import REAL
+from kn_common.variables import to_variables
+from local.emulator.addresses import ACCESS_KEY, SECRET_KEY
 
 LATENCY_MS: Final = {"GET": 25, "HEAD": 25, "DELETE": 25, "PUT": 50, "LIST": 50}
 DOLLARS_PER_MILLION: Final = {"GET": 0.4, "HEAD": 0.4, "DELETE": 0, "PUT": 5, "LIST": 5}
@@ -44,6 +47,7 @@ class Request(NamedTuple):
     verb: str
     key: str
     depth: int
+    access_key: str
 
 
 @dataclass
@@ -66,6 +70,21 @@ class S3Server:
         """Includes the keys of deleted objects."""
         self._held: list[tuple[int, asyncio.Event]] | None = None
         """When each unanswered request is due. None while the server responds at once."""
+
+    @property
+    def aws_variables(self) -> dict[str, str]:
+        """The environment variables that direct an AWS SDK to this server."""
+        credentials = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+        return {**credentials, "AWS_ENDPOINT_URL": self.url, "AWS_EC2_METADATA_DISABLED": "true"}
+
+    @property
+    def service_variables(self) -> dict[str, str]:
+        """The environment variables with which a control plane stores all its data here."""
+        return {
+            **self.aws_variables,
+            **to_variables(StorageSettings, endpoint=self.url, expiry=""),  # AWS has lifecycle rules.
+            "PULUMI_BACKEND_URL": f"s3://state?endpoint={self.url}&use_path_style=true&region=us-west-2",
+        }
 
     @contextlib.asynccontextmanager
     async def serve(self) -> AsyncIterator[None]:
@@ -117,7 +136,8 @@ class S3Server:
         verb, key, depth = request.method, request.path[1:], trace.depth + 1
         if "list-type" in request.query:
             verb, key = "LIST", f"{key.rstrip('/')}/{request.query.get('prefix', '')}"
-        trace.requests.append(Request(verb, key, depth))
+        credential = request.headers.get("Authorization", "").partition("Credential=")[2]
+        trace.requests.append(Request(verb, key, depth, credential.partition("/")[0]))
         if self._held is not None:
             self._held.append((trace.wait_ms + LATENCY_MS[verb], is_due := asyncio.Event()))
             await is_due.wait()

@@ -1,0 +1,32 @@
+"""The parser as a Celery task, with the platform's guarantees. As a program, it is the backend."""
+
+import json
+import os
+import ssl
+import sys
+from typing import Any
+
+from celery import Celery
+
+app = Celery(broker=os.environ["RABBITMQ_URL"], backend="rpc://")
+app.conf.update(
+    task_acks_late=True,
+    task_default_queue_type="quorum",
+    result_persistent=True,
+    worker_prefetch_multiplier=50,
+    worker_enable_remote_control=False,
+    broker_transport_options={"confirm_publish": True},
+    broker_use_ssl={"ca_certs": os.environ["RABBITMQ_CA_FILE"], "cert_reqs": ssl.CERT_REQUIRED},
+)
+
+
+@app.task(name="parse")
+def parse(event: dict[str, Any]) -> dict[str, Any]:
+    return {"block": event["block"], "eventEntries": event["logs"][:1]}
+
+
+if __name__ == "__main__":
+    for block in map(json.loads, sys.stdin):
+        for result in [parse.delay(block) for _ in range(int(sys.argv[1]))]:
+            assert result.get(timeout=120)["block"] == block["block"]
+        print("done", flush=True)

@@ -1,0 +1,1 @@
+"""A block a second to many tenants' parsers, from `Client.publish` to the signed callback."""

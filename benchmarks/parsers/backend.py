@@ -1,0 +1,135 @@
+"""The operator's backend, which publishes blocks and receives their outcomes."""
+
+import asyncio
+import base64
+import contextlib
+import hmac
+import json
+import os
+import time
+import uuid
+from collections.abc import AsyncIterator, Collection
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from aiohttp import web
+
+from kn_common.ports import reserve_port
+from kn_lambda import Client
+
+BLOCK_TYPE: Final = "block.mined"
+SOURCE: Final = "chain"
+_SECRET: Final = os.urandom(32)
+CALLBACK_KEY: Final = f"whsec_{base64.b64encode(_SECRET).decode()}"
+SMALL_BYTES: Final = 600
+_LOG_BYTES: Final = 145
+
+
+def build_block(size_bytes: int, **fields: Any) -> dict[str, Any]:
+    """Return an event's data of about this size."""
+    logs = [
+        {"index": index, "address": os.urandom(20).hex(), "data": os.urandom(32).hex()}
+        for index in range(size_bytes // _LOG_BYTES)
+    ]
+    return {"block": uuid.uuid4().hex, "logs": logs, **fields}
+
+
+@dataclass
+class Block:
+    """A published event and its outcomes."""
+
+    sent_at: float = field(default_factory=time.monotonic)
+    tenants: frozenset[str] = frozenset()
+    """The tenants of its subscribers. Empty unless the platform has accepted it."""
+    latencies: dict[str, float] = field(default_factory=dict)
+    """Seconds until the backend accepted each tenant's first outcome."""
+    errors: dict[str, Any] = field(default_factory=dict)
+    """The error of each tenant that has had a failure."""
+
+    @property
+    def missing(self) -> frozenset[str]:
+        """The tenants that have no outcome yet."""
+        return self.tenants.difference(self.latencies)
+
+
+class Backend:
+    """Accepts a signed callback after `delay_seconds`, unless it belongs to one of `refused_tenants`."""
+
+    def __init__(self, port: int) -> None:
+        self.url = f"http://127.0.0.1:{port}"
+        self.blocks: dict[str, Block] = {}
+        self.delay_seconds = 0.0
+        self.refused_tenants: Collection[str] = ()
+        self.peak_callbacks = self.duplicates = 0
+        self._active_callbacks = 0
+        self._port = port
+        self._runner = web.ServerRunner(web.Server(self._receive, access_log=None))
+
+    async def start(self) -> None:
+        """Listen for callbacks."""
+        await self._runner.setup()
+        await web.TCPSite(self._runner, "127.0.0.1", self._port, backlog=1024).start()
+
+    async def stop(self) -> None:
+        """Refuse connections until the next `start`."""
+        await self._runner.cleanup()
+
+    async def publish(self, client: Client, size_bytes: int = SMALL_BYTES, **fields: Any) -> Block:
+        """Publish a block to all tenants. Raises ClientError."""
+        data = build_block(size_bytes, **fields)
+        block = self.blocks[data["block"]] = Block()
+        event = await asyncio.to_thread(
+            client.publish, BLOCK_TYPE, data, tenant=None, source=SOURCE, id=data["block"]
+        )
+        block.tenants = frozenset(name.partition("/")[0] for name in event.subscribers)
+        return block
+
+    async def stream(
+        self, client: Client, seconds: int, size_bytes: int = SMALL_BYTES, **fields: Any
+    ) -> list[Block]:
+        """Publish a block each second, whether or not the previous one has its outcomes."""
+        blocks, started_at = [], time.monotonic()
+        for second in range(1, seconds + 1):
+            blocks.append(await self.publish(client, size_bytes, **fields))
+            await asyncio.sleep(started_at + second - time.monotonic())
+        return blocks
+
+    async def wait_for_outcomes(self, blocks: Collection[Block], seconds: float = 120) -> int:
+        """Wait for all outcomes that are not being refused, and return how many are still missing."""
+        deadline = time.monotonic() + seconds
+        while True:
+            missing = sum(len(block.missing.difference(self.refused_tenants)) for block in blocks)
+            if not missing or time.monotonic() > deadline:
+                return missing
+            await asyncio.sleep(0.02)
+
+    async def _receive(self, request: web.BaseRequest) -> web.Response:
+        body, headers = await request.content.read(), request.headers
+        content = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode() + body
+        digest = base64.b64encode(hmac.digest(_SECRET, content, "sha256")).decode()
+        if headers["webhook-signature"] != f"v1,{digest}":
+            return web.Response(status=401)
+        outcome = json.loads(body)
+        if (tenant := outcome["tenant"]) in self.refused_tenants:
+            return web.Response(status=500)
+        self._active_callbacks += 1
+        self.peak_callbacks = max(self.peak_callbacks, self._active_callbacks)
+        await asyncio.sleep(self.delay_seconds)
+        self._active_callbacks -= 1
+        block = self.blocks[outcome["event"]["id"]]
+        self.duplicates += tenant in block.latencies
+        block.latencies.setdefault(tenant, time.monotonic() - block.sent_at)
+        if outcome["error"]:
+            block.errors[tenant] = outcome["error"]
+        return web.Response(status=204)
+
+
+@contextlib.asynccontextmanager
+async def serve_backend() -> AsyncIterator[Backend]:
+    """Run a backend on a loopback port, which stays the same after an outage."""
+    with reserve_port() as port:
+        await (backend := Backend(port)).start()
+        try:
+            yield backend
+        finally:
+            await backend.stop()
