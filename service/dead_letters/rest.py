@@ -40,6 +40,7 @@ from service.auth.sessions import PERMISSIONS_HEADER, Sessions
 from service.auth.tenant_scope import select_tenant
 from service.auth.tokens import RIGHTS, Holder
 from service.http.cloudevents import read as read_event
+from service.http.dry_runs import reject_dry_run
 from service.http.errors import AccessDenied, NotFound
 from service.http.request_body import read_object
 from service.http.request_context import create_request_context
@@ -93,6 +94,7 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLe
         return JSONResponse(report.document())
 
     async def purge(request: Request) -> Response:
+        await reject_dry_run(request, checks_body=False)  # Unknown fields are rejected below.
         fields = await read_object(request, _EXAMPLE)
         query = parse_query(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
         if fields.get("confirm") is not True:

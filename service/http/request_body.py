@@ -134,12 +134,17 @@ def too_large_error(limit_bytes: int) -> PayloadTooLarge:
     )
 
 
+async def read_small_body(request: Request, limit_bytes: int = _OBJECT_BYTES) -> bytes:
+    """Read the body of a REST request. Raises the same errors as `read_body`."""
+    return await read_body(request, limit_bytes=limit_bytes, timeout_seconds=_OBJECT_SECONDS)
+
+
 async def read_object(request: Request, example: str, limit_bytes: int = _OBJECT_BYTES) -> dict[str, Any]:
     """Parse the body as a JSON object. An empty body gives an empty dict.
 
     Raises InvalidEvent, and the same errors as `read_body`.
     """
-    body = await read_body(request, limit_bytes=limit_bytes, timeout_seconds=_OBJECT_SECONDS)
+    body = await read_small_body(request, limit_bytes)
     try:
         fields = loads(body) if body.strip() else {}
     except InvalidJson as error:

@@ -12,6 +12,7 @@ from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.events.trace_context import correlation_id
+from service.http.dry_runs import reject_dry_run_body
 from service.http.errors import NotFound
 from service.http.responses import JSONResponse
 
@@ -56,6 +57,13 @@ def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit
 def is_dry_run(request: Request) -> bool:
     """Return the value of `dry_run`, for a request that has no other parameter. Raises InvalidEvent."""
     return validate(request.query_params, {"dry_run": BOOLEAN}).get("dry_run") == "true"
+
+
+async def read_dry_run(request: Request) -> bool:
+    """Like `is_dry_run`, for a route that takes no body. Rejects a body that asks for a dry run."""
+    if not (dry_run := is_dry_run(request)):
+        await reject_dry_run_body(request)
+    return dry_run
 
 
 def page_response(name: str, items: Sequence[Any], after: str, **fields: Any) -> JSONResponse:

@@ -23,7 +23,7 @@ from service.dependencies import ServiceDependencies
 from service.http.errors import NotFound
 from service.http.request_body import read_object
 from service.http.responses import JSONResponse
-from service.rest.parameters import function_from_path, is_dry_run
+from service.rest.parameters import function_from_path, is_dry_run, read_dry_run
 from service.routes.routing import Endpoint
 
 PATH: Final = "/functions/{third_party_id}/{parser_id}/secrets"
@@ -74,7 +74,11 @@ def endpoints(
         return JSONResponse({"secret": secret_name_of(owner), "key": key})
 
     async def delete(request: Request) -> Response:
-        owner, key, dry_run = owner_from_path(request), request.path_params["key"], is_dry_run(request)
+        owner, key, dry_run = (
+            owner_from_path(request),
+            request.path_params["key"],
+            await read_dry_run(request),
+        )
         if key not in await secrets.inspect(owner, secret_values.user_keys):
             path = (PATH if "parser_id" in request.path_params else SHARED_PATH).format(**vars(owner))
             raise NotFound(

@@ -47,7 +47,7 @@ def endpoints(tokens: Tokens, stored_tokens: StoredTokens, audit_log: AuditLog) 
         return JSONResponse({"tokens": described, "count": len(described)})
 
     async def revoke(request: Request) -> Response:
-        user, dry_run = request.state.holder, parameters.is_dry_run(request)
+        user, dry_run = request.state.holder, await parameters.read_dry_run(request)
         stored = await stored_tokens.read_all()
         token, creators = stored.get(request.path_params["token_id"]), tokens.find_creators(stored)
         holder = (creators.resolve(token) or creators.recorded_holder(token)) if token else None
