@@ -128,7 +128,7 @@ class Automation:
         self._states = FunctionStateCache(deps.names.read, state_readers, system)
         self.lookups = FunctionLookups(settings, deps.names, self._states, identity, self.readers)
         self._readiness = close_last(
-            ReadinessChecks({"storage": deps.store.check, "state": deps.stacks.check}, system)
+            ReadinessChecks({"storage": self._check_storage, "state": deps.stacks.check}, system)
         )
 
         # Changes of functions, secrets and stages.
@@ -508,6 +508,10 @@ class Automation:
             self.periodic_tasks.trigger(ROLLOUTS)
         if reply.status == replies.HELD or (build_started and settings.pushes_images):
             self.periodic_tasks.trigger(REPLAY_TESTS)
+
+    def _check_storage(self) -> None:
+        self.deps.store.check()
+        self.deps.ownership.claim()
 
     async def _delete_dead_letters(self, tenant_id: str) -> None:
         if self.purge_dead_letters:

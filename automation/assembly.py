@@ -252,6 +252,7 @@ def create_reconciler(deps: Dependencies, apply: ApplyObservation) -> Reconciler
         jobs=deps.jobs,
         renewals=deps.renewals,
         outbox=deps.outbox,
+        is_suspended=deps.tenants.is_suspended,
         clock=deps.clock,
         apply=apply,
     )
@@ -340,6 +341,7 @@ def create_retention_tasks(deps: Dependencies) -> Iterator[PeriodicTask]:
         settings=storage,
         objects=objects,
         holds=holds,
+        ownership=deps.ownership,
         stacks=deps.stacks,
         cursor=deps.task_cursor(expiry.TASK),
         clock=clock,

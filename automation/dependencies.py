@@ -60,6 +60,7 @@ from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
 from automation.quotas.storage_budget import StorageBudget
 from automation.retention.expiry import AgingObjects
+from automation.retention.ownership import BucketOwnership
 from automation.retention.volume import StorageVolume
 from automation.rollouts.public_addresses import AddressReader, PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver, ServiceObserver
@@ -166,8 +167,9 @@ class Dependencies:
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
         self.own_images = OwnImages(objects, settings)
-        self.function_list = FunctionList(self.stacks, clock, system)
         self.names = FunctionNames(self.stacks, objects)
+        self.function_list = FunctionList(self.stacks, clock, system, self.names.identify)
+        self.ownership = BucketOwnership(objects, settings, system)
         self.secret_owners = SecretOwners(objects, self.function_list)
         self.plans = PendingPlanIndex(objects, self.stacks, clock, system)
         self.secret_changes = SecretChangeStore(objects)

@@ -173,7 +173,7 @@ class SecretRotation:
                     for condition in entry["status"]["conditions"]
                 ),
             )
-            for entry in self._deps.function_list.summaries()
+            for entry in self._deps.function_list.summaries(for_tenant=owner.owner)
             if not references.isdisjoint(entry.get("secrets", ()))
         ]
 

@@ -108,6 +108,21 @@ USAGE: Final = "usage/"
 """Prefix of the hourly usage of tenants, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"
 """Prefix of the empty objects that record when stages expire, in the bucket of functions' stacks."""
+LONG_TERM: Final = (
+    ALERTS,
+    AUDIT_EVENTS,
+    DELAYED_EVENTS,
+    DURABLE_RUNS,
+    NAME_CLAIMS,
+    RETAINED_BUILDS,
+    SECRET_CHANGES,
+    SECRET_INDEX,
+    TEMPORARY_STAGES,
+    TENANTS,
+    USAGE,
+    WRITE_MARKER,
+)
+"""Prefixes of the objects that are stored in the bucket of functions' stacks."""
 
 BUCKET_ALLOWED: Final = (
     "3 to 63 lower-case letters, digits, '.' and '-', starting and ending with a letter or digit, "
@@ -243,6 +258,11 @@ def stack_name(third_party_id: str, parser_id: str) -> str:
 def stack_of(function: str) -> str:
     """Return the name of the stack of a function with this name."""
     return "fn-" + function.removeprefix(FUNCTION)
+
+
+def function_of(stack: str) -> str:
+    """Return the name of a stack's function. `stack_of` is the inverse."""
+    return FUNCTION + stack.removeprefix("fn-")
 
 
 def stack_prefix(third_party_id: str) -> str:

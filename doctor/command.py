@@ -75,6 +75,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "public addresses": public_addresses.check_public_addresses,
     "storage": object_storage.check_conditional_writes,
     retention.EXPIRY: retention.check_expiry,
+    retention.OWNERSHIP: retention.check_ownership,
     retention.FREE_SPACE: retention.check_free_space,
     "Secrets at rest": secrets_at_rest.check_encryption,
     "environment": environment.check_objects,

@@ -23,7 +23,7 @@ from automation.dependencies import utc_now
 from automation.errors import FunctionUnknown, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
-from automation.function_stacks.function_list import FunctionList
+from automation.function_stacks.function_list import MAX_LISTED, FunctionList, Query
 from automation.functions.plan_model import Step
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.settings import AutomationSettings
@@ -39,6 +39,7 @@ from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
 from kn_common.kubernetes_client.kubeconfig import connect
 from kn_common.kubernetes_client.rest import Client
+from kn_lambda.deployments.restoration import plan_unreadable
 from service.config.settings import read
 from service.rest.functions import restoration_json
 
@@ -116,9 +117,12 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
         except FunctionUnknown:  # The function was deleted.
             return None
 
+    functions, query = FunctionList(engine, utc_now), Query(limit=MAX_LISTED, skip_unreadable=True)
     try:
         with ThreadPoolExecutor(_MAX_WORKERS) as pool:
-            yield from filter(None, pool.map(plan_function, FunctionList(engine, utc_now).ids()))
+            for page in functions.pages(query):
+                yield from filter(None, pool.map(plan_function, map(FunctionId.from_json, page.functions)))
+                yield from (plan_unreadable(stack.format_name("")) for stack in page.unreadable)
     finally:
         for client in (registry, store):
             client.close()

@@ -33,7 +33,7 @@ def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) ->
         yield Finding(_SUBJECT, State.OK, "this stack runs it inside the cluster")
         return
     try:
-        violations = find_broken_conditions(_create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
+        violations = find_broken_conditions(create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
     except (ClientError, BotoCoreError) as error:
         remedy = "the control plane tests conditional writes when it starts, and logs the result"
         yield Finding(_SUBJECT, State.NOTE, f"cannot test the storage from here: {error}", remedy)
@@ -62,12 +62,13 @@ def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) ->
         )
 
 
-def _create_client(env: dict[str, str]) -> S3Client:
+def create_client(env: dict[str, str]) -> S3Client:
+    """Return a client for the storage in the control plane's environment."""
     style = "virtual" if env.get("S3_FORCE_PATH_STYLE") == "false" else "path"
     session = botocore.session.get_session()
     client = session.create_client(
         "s3",
-        endpoint_url=env["S3_ENDPOINT"],
+        endpoint_url=env.get("S3_ENDPOINT"),
         region_name=env.get("AWS_REGION"),
         aws_access_key_id=env.get("STORAGE_ACCESS_KEY_ID"),
         aws_secret_access_key=env.get("STORAGE_SECRET_ACCESS_KEY"),

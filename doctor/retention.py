@@ -1,17 +1,24 @@
 """Checks that stored data expires, and that the stores' volumes have room."""
 
+import contextlib
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
+
+from automation.retention import ownership
 from components import naming
+from components.manifests.control_plane_variables import CLAIMED, CREATED
 from components.manifests.storage_volume import REMEDY, WARNING_SHARE, FreeSpace, to_share
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.object_storage import service_environment
+from doctor.object_storage import create_client, service_environment
 from kn_common.kubernetes_client.rest import ApiError, Unreachable
 
 EXPIRY: Final = "retention"
+OWNERSHIP: Final = "bucket owner"
 FREE_SPACE: Final = "free space"
+_WITHOUT_PROOF: Final = "nothing in it expires, and deleting a tenant leaves most of its objects"
 
 
 def check_expiry(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -25,6 +32,41 @@ def check_expiry(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Fi
             "unless you have added lifecycle rules",
             "to delete them after storageContextDays: python -m engine config set storageExpiry true",
         )
+
+
+def check_ownership(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Check that the control plane has, or will get, the proof that an existing context bucket is its own."""
+    variables = service_environment(manifests)
+    if not (bucket := variables.get("S3_TMP_BUCKET")) or variables.get("STORAGE_OWNERSHIP") == CREATED:
+        return
+    identity = ownership.identify_environment(variables["PULUMI_BACKEND_URL"])
+    try:
+        owner = _predict_owner(variables, bucket, identity)
+    except (ClientError, BotoCoreError) as error:
+        problem = (
+            f"cannot read the owner of the bucket {bucket} from here: {error}; without one, {_WITHOUT_PROOF}"
+        )
+        yield Finding(
+            OWNERSHIP, State.NOTE, problem, "to ask the control plane: kn-lambda tenant delete ID --dry-run"
+        )
+        return
+    if owner == identity:
+        yield Finding(OWNERSHIP, State.OK, f"the bucket {bucket} belongs to this environment")
+    else:
+        problem, remedy = ownership.explain_owner(bucket, owner)
+        yield Finding(OWNERSHIP, State.NOTE, f"{problem}; {_WITHOUT_PROOF}", remedy)
+
+
+def _predict_owner(variables: dict[str, str], bucket: str, identity: str) -> str:
+    """Return the owner that a bucket has once the control plane runs with these variables."""
+    if not variables.keys() & {"S3_ENDPOINT", "STORAGE_ACCESS_KEY_ID"}:
+        raise NoCredentialsError  # Only the control plane has its IAM role.
+    s3 = create_client(variables)
+    with contextlib.closing(s3.client):
+        if owner := ownership.parse_owner(s3.get(bucket, ownership.OWNER_KEY)):
+            return owner
+        keys = (item["Key"] for page in s3.pages(bucket, "") for item in page.get("Contents", ()))
+        return identity if variables.get("STORAGE_OWNERSHIP") == CLAIMED or ownership.is_empty(keys) else ""
 
 
 def check_free_space(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:

@@ -568,6 +568,9 @@ paths:
         '401': *unauthorized
         '403': *forbidden
         '404': *not_found
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -641,6 +644,9 @@ paths:
         '401': *unauthorized
         '403': *forbidden
         '404': *not_found
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -708,6 +714,9 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -769,6 +778,9 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -838,6 +850,9 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -940,6 +955,10 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '400': *bad_request
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -956,6 +975,9 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -971,6 +993,9 @@ paths:
         '403': *forbidden
         '404': *not_found
         '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
         '429': *too_many
         '500': *failure
         '503': *unavailable
@@ -2186,6 +2211,7 @@ components:
     FunctionList:
       type: object
       properties:
+        unreadable: {type: array, items: {type: string}, description: The functions that this page omits because their records cannot be read.}
         functions:
           type: array
           items:
@@ -2762,6 +2788,14 @@ components:
         state: {$ref: '#/components/schemas/TenantState'}
         functions: {type: array, items: {type: string}, description: The functions that still exist.}
         pending_approvals: {type: array, items: {type: string}, description: The IDs of the plans that the deletion waits for.}
+        objects:
+          type: object
+          description: The stored objects with the tenant's ID. Only a dry run counts them, and not while a deletion is running.
+          required: [deleted, kept, complete]
+          properties:
+            deleted: {type: integer, minimum: 0}
+            kept: {type: integer, minimum: 0, description: Objects that may not be this environment's.}
+            complete: {type: boolean, description: False if the count was stopped after ten seconds.}
         remains:
           type: array
           description: What the deletion does not remove.

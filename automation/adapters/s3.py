@@ -304,20 +304,6 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 _CONDITIONAL_ATTEMPTS: Final = 5
 """Rejected writes to an unchanged object after which the storage counts as lacking conditions."""
 _MAX_CONFLICTS: Final = 30
-_DURABLE_PREFIXES: Final = (
-    naming.ALERTS,
-    naming.AUDIT_EVENTS,
-    naming.DELAYED_EVENTS,
-    naming.DURABLE_RUNS,
-    naming.NAME_CLAIMS,
-    naming.RETAINED_BUILDS,
-    naming.SECRET_CHANGES,
-    naming.SECRET_INDEX,
-    naming.TEMPORARY_STAGES,
-    naming.TENANTS,
-    naming.USAGE,
-    naming.WRITE_MARKER,
-)
 
 
 class S3Objects:
@@ -386,7 +372,7 @@ class S3Objects:
 
     def _locate(self, key: str) -> tuple[str, str]:
         """Return the bucket and the full key for a key."""
-        is_durable = key.startswith(_DURABLE_PREFIXES)
+        is_durable = key.startswith(naming.LONG_TERM)
         bucket, folder = self._durable_location if is_durable else self._temporary_location
         return bucket, folder + key
 

@@ -221,3 +221,5 @@ class FunctionListJson(PageJson):
     """The response of `GET /functions`."""
 
     functions: list[FunctionSummaryJson]
+    unreadable: NotRequired[list[str]]
+    """The functions that the page omits, because their records cannot be read."""

@@ -42,6 +42,7 @@ class Reconciler:
         jobs: JobCluster,
         renewals: Renewals,
         outbox: Outbox | None,
+        is_suspended: Callable[[FunctionId], bool],
         clock: Callable[[], datetime.datetime],
         apply: Callable[[FunctionId, Observation, str], bool],
     ) -> None:
@@ -53,6 +54,7 @@ class Reconciler:
         self._outbox = outbox
         self._clock = clock
         self._apply = apply
+        self._is_suspended = is_suspended
         self._up_to_date: dict[str, str] = {}
         """Stacks that needed no update, with their change markers at that time."""
         self._out_of_date: dict[str, str] = {}
@@ -93,6 +95,8 @@ class Reconciler:
         needs_update = snapshot.is_unfinished or (
             not awaits_renewal and self._has_resource_mismatch(state, snapshot)
         )
+        if state and state.deployment:  # A restored record can be older than that of its tenant.
+            needs_update |= state.suspended != self._is_suspended(state.function)
         is_testing = state is not None and state.replay_test is not None and state.replay_test.is_running
         has_waited = self._out_of_date.get(stack.name) == snapshot.version or stack.name in self._failed
         self._failed.discard(stack.name)

@@ -3,9 +3,11 @@
 A page starts after the last name that the previous page examined, so functions that are added or deleted in
 between do not shift the others. A cached stack is used only while the listing shows it unchanged, so all
 replicas return the same list.
+
+A function whose record cannot be read is not absent, so a list fails if it would have to include one.
+Displays opt out with `skip_unreadable`.
 """
 
-import contextlib
 import datetime
 import json
 import logging
@@ -22,6 +24,7 @@ from automation.functions import approval_policy, quota_usage, releases, revisio
 from automation.functions.description import describe, describe_latest_deployment
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
+from automation.functions.texts import describe_unreadable
 from automation.ports import DeploymentEngine, StackEntry
 from components import naming
 from kn_common.expiring_cache import ExpiringCache
@@ -56,9 +59,29 @@ class Query:
     phase: str = ""
     """One of `automation.functions.state.Phase`."""
     application: str = ""
+    skip_unreadable: bool = False
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """The `Page.after` of the previous page. Empty for the first page."""
+
+
+@dataclass(frozen=True)
+class UnreadableStack:
+    """A stack whose record is damaged, or was written by a newer release."""
+
+    stack: str
+    function: FunctionId | None
+    """None if its name does not tell. It may then belong to any tenant with that name prefix."""
+
+    def may_be_in(self, scope: str) -> bool:
+        """Return whether a scope may include its function."""
+        if self.function:
+            return self.function.matches(scope)
+        return self.stack.startswith(naming.stack_prefix(scope))
+
+    def format_name(self, scope: str) -> str:
+        """Return a name that reveals no function outside a scope."""
+        return str(self.function or (f"{naming.stack_prefix(scope)}*" if scope else self.stack))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,6 +92,12 @@ class Page:
     """Results of `summary`. There may be fewer than requested even if more pages follow."""
     after: str
     """Cursor for the next page. Empty if this is the last page."""
+    unreadable: tuple[UnreadableStack, ...] = ()
+
+    def require_readable(self, scope: str) -> None:
+        """Raise DeployFailed if the page may lack a function of a scope."""
+        if names := [stack.format_name(scope) for stack in self.unreadable if stack.may_be_in(scope)]:
+            raise DeployFailed(describe_unreadable(names), public="a function's record cannot be read")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,12 +114,17 @@ class FunctionList:
     """Lists functions. Thread-safe."""
 
     def __init__(
-        self, engine: DeploymentEngine, clock: Callable[[], datetime.datetime], system: System = REAL
+        self,
+        engine: DeploymentEngine,
+        clock: Callable[[], datetime.datetime],
+        system: System = REAL,
+        identify: Callable[[str], FunctionId | None] = lambda stack: None,
     ) -> None:
+        self._identify = identify
         self._system = system
         self._engine = engine
         self._clock = clock
-        self._cache: dict[str, tuple[str, str]] = {}
+        self._cache: dict[str, tuple[str, str | UnreadableStack]] = {}
         """Version mark and JSON summary by stack."""
         self._outlines: dict[str, Outline | None] = {}
         self._lock = system.lock()
@@ -110,9 +144,9 @@ class FunctionList:
         return (stack for stack in stacks if stack.name > after)
 
     def recent_summaries(self) -> Iterator[FunctionSummaryJson]:
-        """Yield the `summary` of each function in `list_recent`. Raises DependencyUnavailable."""
+        """Yield the `summary` of each readable function in `list_recent`. Raises DependencyUnavailable."""
         texts = (self._get_cached_summary(stack) or self._read(stack) for stack in self.list_recent())
-        return filter(None, map(json.loads, texts))
+        return filter(None, (json.loads(text) for text in texts if isinstance(text, str)))
 
     def recent_outlines(self) -> dict[FunctionId, Outline] | None:
         """Return the existing functions as they were last read. None if there is no recent listing.
@@ -124,15 +158,25 @@ class FunctionList:
             return None
         for stack in reversed(stacks):  # After a start, the reconciler reads from the other end.
             if stack.name not in self._outlines:
-                with contextlib.suppress(DeployFailed):  # The reconciler reports a damaged stack.
-                    self._read(stack)
+                self._read(stack)
         return {outline.function: outline for outline in self._outlines.copy().values() if outline}
 
     def page(self, query: Query) -> Page:
-        """Return one page. Raises DependencyUnavailable."""
+        """Return one page. Raises DependencyUnavailable, and DeployFailed for an unreadable record."""
+        page = self._read_page(query)
+        if not query.skip_unreadable:
+            page.require_readable(query.third_party_id)
+        return page
+
+    def _read_page(self, query: Query) -> Page:
         stacks = self._engine.list_stacks(naming.stack_prefix(query.third_party_id), query.after)
         functions: list[FunctionSummaryJson] = []
+        unreadable: list[UnreadableStack] = []
         listed_count, read_count, last = 0, 0, ""
+
+        def end_page(after: str) -> Page:
+            return Page(functions=tuple(functions), after=after, unreadable=tuple(unreadable))
+
         with self._system.executor(_READERS, "directory") as pool:
             while batch := list(islice(stacks, min(max(query.limit, _READERS), MAX_READ))):
                 cached = [self._get_cached_summary(stack) for stack in batch]
@@ -142,42 +186,64 @@ class FunctionList:
                     self._read, (entry for entry, text in zip(batch, cached, strict=True) if text is None)
                 )
                 for stack, text in zip(batch, cached, strict=True):
-                    function_summary = json.loads(next(loaded) if text is None else text)
+                    result = next(loaded) if text is None else text
                     if len(functions) == query.limit:
-                        return Page(functions=tuple(functions), after=last)
+                        return end_page(last)
                     last = stack.name
-                    if function_summary and _matches(function_summary, query):
+                    if isinstance(result, UnreadableStack):
+                        if result.may_be_in(query.third_party_id):
+                            unreadable.append(result)
+                    elif (function_summary := json.loads(result)) and _matches(function_summary, query):
                         functions.append(function_summary)
                 if len(functions) == query.limit or read_count >= MAX_READ or listed_count >= MAX_LISTED:
-                    return Page(functions=tuple(functions), after=last if next(stacks, None) else "")
-        return Page(functions=tuple(functions), after="")
+                    return end_page(last if next(stacks, None) else "")
+        return end_page("")
 
     def find_by_name(self, name: str) -> FunctionId | None:
         """Return the function with this Kubernetes name, or None."""
         state = read_state(self._engine, naming.stack_of(name)) if name.startswith(naming.FUNCTION) else None
         return state.function if state else None
 
-    def ids(self, scope: str = "") -> Iterator[FunctionId]:
-        """Yield all functions, or those in a scope. Raises DependencyUnavailable."""
-        return map(FunctionId.from_json, self.summaries(scope))
+    def ids(self, scope: str = "", *, skip_unreadable: bool = False) -> Iterator[FunctionId]:
+        """Yield all functions, or those in a scope. Raises what `page` raises."""
+        return map(FunctionId.from_json, self.summaries(scope, skip_unreadable=skip_unreadable))
 
-    def summaries(self, third_party_id: str = "") -> Iterator[FunctionSummaryJson]:
-        """Yield the `summary` of every function, or those in a scope. Raises DependencyUnavailable."""
-        query = Query(third_party_id=third_party_id, limit=MAX_LISTED)
-        while True:
-            page = self.page(query)
+    def summaries(
+        self, scope: str = "", *, skip_unreadable: bool = False, for_tenant: str = ""
+    ) -> Iterator[FunctionSummaryJson]:
+        """Yield the `summary` of every function, or those in a scope. Raises what `page` raises.
+
+        A list across tenants that is made `for_tenant` fails only for that tenant's unreadable records.
+        """
+        for page in self.pages(Query(third_party_id=scope, limit=MAX_LISTED, skip_unreadable=True)):
+            if not skip_unreadable:
+                page.require_readable(for_tenant or scope)
             yield from page.functions
+
+    def pages(self, query: Query) -> Iterator[Page]:
+        """Yield all pages. Raises what `page` raises."""
+        while True:
+            yield (page := self.page(query))
             if not page.after:
                 return
             query = replace(query, after=page.after)
 
-    def _get_cached_summary(self, stack: StackEntry) -> str | None:
+    def _get_cached_summary(self, stack: StackEntry) -> str | UnreadableStack | None:
         mark, text = self._cache.get(stack.name, ("", ""))
         return text if mark and mark == stack.mark else None
 
-    def _read(self, stack: StackEntry) -> str:
+    def _read(self, stack: StackEntry) -> str | UnreadableStack:
         """Read a stack and return its summary as JSON, which is `null` if it holds no function."""
-        return self.cache_summary(stack, read_state(self._engine, stack.name))
+        try:
+            state = self._engine.outputs(stack.name).state()
+        except (serialization.UnreadableRecord, DeployFailed) as error:
+            _log_unreadable(stack.name, error)
+            unreadable = UnreadableStack(stack.name, self._identify(stack.name))
+            self._outlines.setdefault(stack.name, None)
+            with self._lock:
+                self._cache[stack.name] = stack.mark, unreadable
+            return unreadable
+        return self.cache_summary(stack, state)
 
     def cache_summary(self, stack: StackEntry, state: FunctionState | None) -> str:
         """Cache the summary of a stack that was read after the listing, and return it as JSON."""
@@ -256,10 +322,14 @@ def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
         return engine.outputs(stack).state()
     except serialization.UnreadableRecord as error:
         # A request for this function reports the error. Raising it here would hide all other functions.
-        _LOG.warning(
-            "omitted an unreadable function from the list", extra={"kl_stack": stack, "kl_error": str(error)}
-        )
+        _log_unreadable(stack, error)
         return None
+
+
+def _log_unreadable(stack: str, error: Exception) -> None:
+    _LOG.warning(
+        "omitted an unreadable function from the list", extra={"kl_stack": stack, "kl_error": str(error)}
+    )
 
 
 def _matches(entry: FunctionSummaryJson, query: Query) -> bool:

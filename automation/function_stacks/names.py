@@ -50,6 +50,14 @@ class FunctionNames:
         """Return the result of `resolve` if that needs no request."""
         return self._resolved.get(function) if function.may_be_renamed else function
 
+    def identify(self, stack: str) -> FunctionId | None:
+        """Return a stack's function without reading its record. None if no claim tells it."""
+        name = naming.function_of(stack)
+        tenant, _, parser = name.removeprefix(naming.FUNCTION).partition("-")
+        if (plain := FunctionId(tenant, parser)).stack == stack:
+            return plain
+        return next((FunctionId(*owner.split("/")) for owner in self._claims.read(name)), None)
+
     def claim(self, function: FunctionId) -> bool:
         """Reserve the name in an ID for its function. Return False if another function was first."""
         owner = str(function)

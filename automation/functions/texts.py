@@ -4,7 +4,7 @@ The input is the JSON that `description.describe` and the REST API return.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from automation.api_types.functions import FunctionJson, RevisionJson
@@ -283,3 +283,11 @@ def original_revision(description: FunctionJson, number: int | None) -> int | No
 def is_replacing_instances(description: FunctionJson) -> bool:
     """Return whether the newest revision gets new instances in place, while its old ones serve."""
     return bool(description["rollout"] and description["rollout"]["stable"] == description["revision"])
+
+
+def describe_unreadable(names: Iterable[str]) -> str:
+    """Return the error for functions whose records cannot be read, with its remedy."""
+    return (
+        f"cannot read the record of {', '.join(names)}; an operator must restore it from a backup of the "
+        "state bucket, or upgrade to the release that wrote it"
+    )

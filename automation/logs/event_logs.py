@@ -106,7 +106,7 @@ class CorrelatedLogs:
             lines = correlated((candidates[key] for key in sorted(candidates)), correlation_id)
             return [CorrelatedLine(function, line) for line in lines], complete
 
-        all_functions = {*self._function_list.ids(), *pods}
+        all_functions = {*self._function_list.ids(skip_unreadable=True), *pods}
         functions = [function for function in all_functions if function.matches(tenant)]
         with self._system.executor(_READERS, "event-way") as pool:
             results = list(pool.map(search, functions))

@@ -145,7 +145,7 @@ class StageLogs:
 
         def list_functions() -> list[FunctionId]:
             # The list of a tenant includes its stages.
-            functions = self._function_list.ids(tenant_id)
+            functions = self._function_list.ids(tenant_id, skip_unreadable=True)
             return [function for function in functions if function.third_party_id == tenant_id]
 
         log = StageLog(

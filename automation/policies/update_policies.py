@@ -123,6 +123,9 @@ class _Policies:
         planned = planner.PlannedEvent(proposal, self._deps.planner)
         return planner.apply_gates(planned, proposal.decision, proposal.now)
 
+    def owns_context_bucket(self) -> bool:
+        return self._deps.ownership.is_proven()
+
     def is_suspended(self, function: FunctionId) -> bool:
         return self._deps.tenants.is_suspended(function)
 

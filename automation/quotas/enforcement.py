@@ -69,11 +69,11 @@ class TenantQuotas:
         limits = {quota: self.limit(tenant, quota) for quota in map(Quota, quotas)}
         return {quota: limit for quota, limit in limits.items() if limit is not None}
 
-    def read_functions(self, tenant: str) -> dict[FunctionId, Amounts]:
+    def read_functions(self, tenant: str, *, skip_unreadable: bool = False) -> dict[FunctionId, Amounts]:
         """Return the recorded usage of the functions of a tenant, or of all. Raises PlatformError."""
         return {
             FunctionId.from_json(entry): quota_usage.from_list_entry(entry)
-            for entry in self._functions.summaries(tenant)
+            for entry in self._functions.summaries(tenant, skip_unreadable=skip_unreadable)
         }
 
     def read_previews(self, tenant: str) -> set[str]:

@@ -66,14 +66,15 @@ class StorageQuota:
         ):
             yield
 
-    def read_usage(self, tenant: str) -> dict[FunctionId, Amounts]:
+    def read_usage(self, tenant: str, *, skip_unreadable: bool = False) -> dict[FunctionId, Amounts]:
         """Return the objects of a tenant, or of all. An object's key takes the place of a function's name."""
         bucket, root = self._settings.long_term_storage
         prefix = root + naming.revision_code_folder(naming.stack_prefix(tenant)).removesuffix("/")
         with self._system.executor(2, "storage-usage") as pool:
             contexts = pool.submit(self._store.context_sizes, tenant)
             code = pool.submit(self._store.sizes, ObjectLocation(bucket=bucket, key=prefix))
-            tenant_ids = {function.stack: function.third_party_id for function in self._functions.ids(tenant)}
+            functions = self._functions.ids(tenant, skip_unreadable=skip_unreadable)
+            tenant_ids = {function.stack: function.third_party_id for function in functions}
         usage = {
             FunctionId(naming.tenant_of_context(key), key): _to_amounts(size)
             for key, size in contexts.result().items()

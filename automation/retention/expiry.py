@@ -1,9 +1,9 @@
 """Applies `storageContextDays` to the objects below `naming.EXPIRING`.
 
-On AWS, lifecycle rules delete them. Elsewhere this task does, if `storageExpiry` is set. A lifecycle rule
-knows only an object's age, so the task protects what is still needed on every storage. It copies the
-documents of retained revisions to the state bucket, because those are needed for years. It rewrites the
-objects of pending work when half of their time is over, which resets their age.
+On AWS, lifecycle rules delete them. Elsewhere this task does, if `storageExpiry` is set and the bucket is
+this environment's. A lifecycle rule knows only an object's age, so the task protects what is still needed on
+every storage. It copies the documents of retained revisions to the state bucket, because those are needed for
+years. It rewrites the objects of pending work when half of their time is over, which resets their age.
 """
 
 import datetime
@@ -16,6 +16,7 @@ from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.ports import DeploymentEngine
 from automation.retention.holds import HoldFinder, Holds
+from automation.retention.ownership import BucketOwnership
 from components import naming
 from components.settings.storage import StorageSettings
 from kn_common.system import System
@@ -61,13 +62,15 @@ class ObjectExpiry:
         settings: StorageSettings,
         objects: AgingObjects,
         holds: HoldFinder,
+        ownership: BucketOwnership,
         stacks: DeploymentEngine,
         cursor: TaskCursor,
         clock: Callable[[], datetime.datetime],
         system: System,
     ) -> None:
         self._retention = datetime.timedelta(days=settings.context_days)
-        self._deletes = settings.expiry
+        self._is_enabled = settings.expiry
+        self._ownership = ownership
         self._objects = objects
         self._holds = holds
         self._stacks = stacks
@@ -91,11 +94,13 @@ class ObjectExpiry:
     def _run(self, should_stop: ShouldStop) -> int:
         now = self._clock()
         cutoff, count = now - self._retention, 0
-        if self._deletes:  # First, because logs have no holds, and the other steps need room.
+        deletes = self._is_enabled and self._ownership.is_proven()
+        if deletes:  # First, because logs have no holds, and the other steps need room.
             count += delete_older(self._objects, naming.LOGS, cutoff, Holds(), should_stop)
         holds = self._holds.find_all(should_stop)
         copies = dict(self._objects.list_modified(naming.RETAINED_BUILDS))
-        for key, modified in takewhile(lambda _: not should_stop(), self._list_candidates(holds)):
+        candidates = self._list_candidates(holds, deletes=deletes)
+        for key, modified in takewhile(lambda _: not should_stop(), candidates):
             with Isolated("failed to apply the retention of an object"):
                 copy = naming.retained_build_key(key)
                 if holds.include_build(key) and (copy not in copies or copies[copy] < modified):
@@ -103,7 +108,7 @@ class ObjectExpiry:
                 if holds.include(key):
                     if modified < now - self._retention / 2:
                         self._objects.renew(key)
-                elif self._deletes and modified < cutoff:
+                elif deletes and modified < cutoff:
                     count += self._objects.delete_if_older(key, cutoff)
         for key, modified in takewhile(lambda _: not should_stop(), copies.items()):
             if modified < cutoff and not holds.include_build(key):
@@ -112,7 +117,7 @@ class ObjectExpiry:
         self._stacks.remove_leftovers(should_stop)
         return count
 
-    def _list_candidates(self, holds: Holds) -> Iterator[tuple[str, datetime.datetime]]:
+    def _list_candidates(self, holds: Holds, *, deletes: bool) -> Iterator[tuple[str, datetime.datetime]]:
         for prefix in naming.EXPIRING:
-            if prefix == naming.BUILDS or (prefix != naming.LOGS and (self._deletes or holds.names)):
+            if prefix == naming.BUILDS or (prefix != naming.LOGS and (deletes or holds.names)):
                 yield from self._objects.list_modified(prefix)

@@ -106,7 +106,7 @@ class HoldFinder:
         hashes = {revision.content_hash for revision in revisions} - self._revision_code.hashes(stack)
         return Holds(
             {*hashes, *self._list_pending(state)} - {""},
-            {(revision.build_id, _job_of(state.function, revision)) for revision in revisions},
+            {(revision.build_id, find_job_name(state.function, revision)) for revision in revisions},
         )
 
     def _list_pending(self, state: FunctionState) -> Iterator[str]:
@@ -119,7 +119,7 @@ class HoldFinder:
             yield from _SHA256.findall(self._plans.read_event_body(pending.plan_id))  # that of its upload
 
 
-def _job_of(function: FunctionId, revision: Deployment) -> str:
+def find_job_name(function: FunctionId, revision: Deployment) -> str:
     """Return the Job in the keys of a revision's build. A build has that name even if it needed no Job."""
     if (origin := revision.origin) is None:
         return ""

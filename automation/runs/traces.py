@@ -30,7 +30,8 @@ def find_trace(run: Run, functions: FunctionList, store: RunStore, history: Invo
     tenant, correlation_id = run.function.third_party_id, run.entry.correlation_id
     if not correlation_id:
         return Trace([run], is_complete=True)
-    searched = [function for function in functions.ids(tenant) if function.third_party_id == tenant]
+    listed = functions.ids(tenant, skip_unreadable=True)
+    searched = [function for function in listed if function.third_party_id == tenant]
     has_more_functions = len(searched) > MAX_FUNCTIONS
     if has_more_functions:
         searched = list(history.list_recently_invoked(Query(third_party_id=tenant), MAX_FUNCTIONS))

@@ -48,7 +48,7 @@ class SecretOwners:
         def find_users(name: str) -> Set[str]:
             # IDs with the same prefix differ only in case and punctuation.
             scopes = {letter + stages.WILDCARD for letter in (tenant[0].lower(), tenant[0].upper())}
-            uses = (use for scope in scopes for use in self._list_uses(scope))
+            uses = (use for scope in scopes for use in self._list_uses(scope, tenant))
             return {
                 function.third_party_id
                 for function, secret in uses
@@ -76,7 +76,7 @@ class SecretOwners:
             return
 
         def find_users(name: str) -> Set[str]:
-            users = (user for user, secret in self._list_uses(tenant) if secret == name)
+            users = (user for user, secret in self._list_uses(tenant, tenant) if secret == name)
             return {user.parser_id for user in users if secret_name_of(user) == name}
 
         owners = _find_owners(self._function_claims, name, function.parser_id, find_users, dry_run=dry_run)
@@ -86,9 +86,9 @@ class SecretOwners:
                 "in the same name; choose another name for this function"
             )
 
-    def _list_uses(self, scope: str) -> Iterator[_Use]:
+    def _list_uses(self, scope: str, for_tenant: str) -> Iterator[_Use]:
         yield from (_Use(owner, secret_name_of(owner)) for owner in list_indexed(self._objects, scope))
-        for entry in self._functions.summaries(scope):
+        for entry in self._functions.summaries(scope, for_tenant=for_tenant):
             function = FunctionId.from_json(entry)
             prefix = naming.secret_prefix(function.third_party_id)
             secrets = (reference.partition("/")[0] for reference in entry.get("secrets", ()))

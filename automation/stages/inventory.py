@@ -50,14 +50,19 @@ class Stage:
 
 
 def read_stages(
-    scope: str, functions: FunctionList, objects: ObjectStore, expiries: Expiries
+    scope: str,
+    functions: FunctionList,
+    objects: ObjectStore,
+    expiries: Expiries,
+    *,
+    skip_unreadable: bool = False,
 ) -> dict[str, Stage]:
     """Return the stages in a scope by tenant ID, including those that were deleted within the last day.
 
-    Raises DependencyUnavailable.
+    Raises PlatformError.
     """
     found = defaultdict[str, Stage](Stage)
-    for entry in functions.summaries(scope):
+    for entry in functions.summaries(scope, skip_unreadable=skip_unreadable):
         function = FunctionId.from_json(entry)
         stage = found[function.third_party_id]
         if entry["phase"] == Phase.DELETED.value:

@@ -67,17 +67,17 @@ class StageManager:
         """When the leftovers of the stage with each expiry are deleted next."""
         self._next_certificate_check = deps.clock() + _CERTIFICATE_INTERVAL
 
-    async def list_stages(self, scope: str) -> dict[str, Stage]:
+    async def list_stages(self, scope: str, *, skip_unreadable: bool = False) -> dict[str, Stage]:
         """Return the stages in a scope, by tenant ID."""
-        found, now = await self.read_stages(scope), self._deps.clock()
+        found, now = await self.read_stages(scope, skip_unreadable=skip_unreadable), self._deps.clock()
         return {tenant_id: stage for tenant_id, stage in found.items() if stage.exists(now)}
 
-    async def list_releases(self, tenant_id: str) -> list[ReleaseJson]:
+    async def list_releases(self, tenant_id: str, *, skip_unreadable: bool = False) -> list[ReleaseJson]:
         """Return the releases of one stage, newest first. It reads the record of each of its functions."""
         deps = self._deps
 
         def read() -> list[ReleaseJson]:
-            functions = deps.function_list.ids(tenant_id)
+            functions = deps.function_list.ids(tenant_id, skip_unreadable=skip_unreadable)
             stacks = [function.stack for function in functions if function.third_party_id == tenant_id]
             states = read_states(deps.stacks, stacks, DEFAULT_LIMIT, deps.system)
             return releases.list_releases(with_expiry(state, deps.clock()) for state in states if state)
@@ -97,10 +97,10 @@ class StageManager:
         await self._threads.run(expire_now, requester(tenant_id))
         return await self._clear(tenant_id, await self._read_stage(tenant_id), sender, "was deleted")
 
-    async def read_stages(self, scope: str) -> dict[str, Stage]:
+    async def read_stages(self, scope: str, *, skip_unreadable: bool = False) -> dict[str, Stage]:
         """Like `list_stages`, with the stages that were deleted within the last day."""
         read = partial(read_stages, scope, self._deps.function_list, self._deps.objects, self._expiries)
-        return await self._threads.run(read, requester(scope))
+        return await self._threads.run(partial(read, skip_unreadable=skip_unreadable), requester(scope))
 
     async def delete_functions(
         self, stage: Stage, sender: Sender | None, reason: str, request_id: str

@@ -181,6 +181,7 @@ class LiveStatus:
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
+        query = replace(query, skip_unreadable=True)
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
         failures, awaiting_callback, dead_letters = await asyncio.gather(

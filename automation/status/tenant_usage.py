@@ -31,8 +31,10 @@ class TenantUsage:
         Stages count towards their tenant. An empty `tenant` selects all tenants that use anything.
         """
         usage = defaultdict[str, Counter[str]](Counter)
-        recorded = self.quotas.read_functions(tenant) | read_running_jobs(self.job_runs.queue(), tenant)
-        for function, amounts in (recorded | self.storage_quota.read_usage(tenant)).items():
+        recorded = self.quotas.read_functions(tenant, skip_unreadable=True)
+        recorded |= read_running_jobs(self.job_runs.queue(), tenant)
+        stored = self.storage_quota.read_usage(tenant, skip_unreadable=True)
+        for function, amounts in (recorded | stored).items():
             usage[function.owner].update(amounts)
         stage_ids = {name.third_party_id for name, amounts in recorded.items() if amounts.get(Quota.STAGES)}
         for name, count in Counter(map(stages.owner_of, stage_ids)).items():

@@ -11,19 +11,17 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from automation.concurrency.listings import tenant_prefixes
 from automation.dependencies import Dependencies
 from automation.durable.functions import DurableFunctions
 from automation.errors import InvalidEvent, StackBusy
 from automation.events.model import FunctionId, Sender
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskLease
-from automation.ports import ObjectLocation
 from automation.quotas.tenant_records import State, TenantRecord
 from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.inventory import Stage
 from automation.stages.manager import StageManager
-from automation.tenants import stored_data
+from automation.tenants.erasure import Erasure
 from components import naming, stages
 
 TASK: Final = "tenant-deletions"
@@ -93,7 +91,7 @@ class TenantDeletions:
         await self.delete_dead_letters(tenant)  # Before the runs, to which a purge adds entries.
         # A run that is ending writes entries, which could not be found once its index is gone.
         if not await asyncio.to_thread(self._stop_runs, tenant, functions) or is_final:
-            await asyncio.to_thread(self._erase, tenant, should_stop)
+            await asyncio.to_thread(self._erase, tenant, functions, should_stop)
         if is_final:
             await asyncio.to_thread(self._remove_stacks, functions, should_stop)
             await self._store(tenant, record, TenantRecord(state=State.DELETED))
@@ -138,17 +136,15 @@ class TenantDeletions:
             self.durable.stop_all(function)
         return any(map(self.deps.open_runs.list_for, functions))
 
-    def _erase(self, tenant: str, should_stop: ShouldStop) -> None:
-        deps, bucket = self.deps, self.deps.settings.source_bucket
+    def _erase(self, tenant: str, functions: Sequence[FunctionId], should_stop: ShouldStop) -> None:
+        deps, erasure = self.deps, Erasure(self.deps, tenant, functions)
         with deps.system.executor(_THREADS, TASK) as pool:
-            for keys in stored_data.find_keys(deps.objects, tenant):
+            for keys in erasure.find_keys():
                 # Another replica may have finished first, and the ID may have a new tenant.
                 if should_stop() or not deps.tenants.get(tenant).is_gone:
                     raise StackBusy("the deletion was interrupted")
                 list(pool.map(deps.objects.delete, keys))
-            for prefix in tenant_prefixes(naming.OWN_SOURCES, tenant):
-                keys = deps.store.keys(ObjectLocation(bucket=bucket, key=prefix))
-                list(pool.map(deps.store.remove, (ObjectLocation(bucket=bucket, key=key) for key in keys)))
+            list(pool.map(deps.store.remove, erasure.find_sources()))
 
     def _remove_stacks(self, functions: Sequence[FunctionId], should_stop: ShouldStop) -> None:
         deps = self.deps

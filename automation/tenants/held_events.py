@@ -1,14 +1,14 @@
 """Keeps the accepted events of suspended functions, and publishes them again afterwards.
 
-    runs/held/{tenant}/{function}/{time}_{unique ID}    a JSON line with the headers, and the body
+    runs/held/{tenant}/{function}/{time}_{unique ID}.env-{hash}    a JSON line with the headers, and the body
 
 A Trigger cannot be paused, and loses its queue when it is deleted. In both delivery modes, the events of a
 suspended function therefore go to the control plane, as those of a durable function do.
 """
 
 import json
-from collections.abc import Mapping
-from itertools import islice
+from collections.abc import Iterator, Mapping
+from itertools import filterfalse, islice
 from typing import Final
 
 from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
@@ -54,28 +54,33 @@ class HeldEvents:
         stored, deps = json.dumps(kept).encode() + b"\n" + body, self._deps
         if has_room := self._budget.spend(function, compute_cost(len(stored), 1)):
             key = f"{FOLDER}{function}/{deps.clock():%Y%m%dT%H%M%S.%f}_{deps.system.uuid().hex}"
-            deps.objects.put(key, stored, "application/octet-stream")
+            deps.objects.put(key + deps.ownership.key_suffix, stored, "application/octet-stream")
         return has_room
 
     def list_functions(self, tenant: str) -> list[FunctionId]:
         """Return the functions of a tenant that have events."""
-        return [
+        functions = (
             FunctionId(*key.split("/")[-3:-1])
             for prefix in tenant_prefixes(FOLDER, tenant)
             for key in first_keys_per_folder(self._deps.objects, prefix, 1)
-        ]
+        )
+        return [function for function in functions if any(self._list_keys(function))]
 
     def release(self, function: FunctionId) -> int:
         """Publish a function's oldest events, and return their number. Raises BacklogFull."""
         self._deps.triggers.require_ready(function)
-        keys = islice(self._deps.objects.keys(f"{FOLDER}{function}/"), _BATCH_EVENTS)
+        keys = islice(self._list_keys(function), _BATCH_EVENTS)
         with self._deps.system.executor(_THREADS, "held events") as pool:
             return len(list(pool.map(self._publish, keys)))
 
     def discard(self, function: FunctionId) -> None:
         """Delete a function's events."""
         with self._deps.system.executor(_THREADS, "held events") as pool:
-            list(pool.map(self._deps.objects.delete, self._deps.objects.keys(f"{FOLDER}{function}/")))
+            list(pool.map(self._deps.objects.delete, self._list_keys(function)))
+
+    def _list_keys(self, function: FunctionId) -> Iterator[str]:
+        """Yield a function's events, without those of another environment that shares the bucket."""
+        return filterfalse(self._deps.ownership.is_foreign, self._deps.objects.keys(f"{FOLDER}{function}/"))
 
     def _publish(self, key: str) -> None:
         deps = self._deps

@@ -12,6 +12,7 @@ from automation.invocations.invoker import require_known
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.quotas.tenant_records import State, TenantRecord
 from automation.tenants import deletion, suspension
+from automation.tenants.erasure import Erasure, ObjectCounts
 from automation.tenants.held_events import HeldEvents
 from components.settings.tenant_quotas import Limits
 
@@ -42,9 +43,11 @@ class TenantManager:
         dry_run: bool,
     ) -> TenantRecord:
         """Change the given fields, or create a deleted tenant again. `grants` are stack keys that name it."""
+        # A late webhook that resumes a customer must not unblock its ID.
+        may_create = quotas is not None or suspended is None or not self.deps.settings.has_defaults("v0.5")
 
         def change(record: TenantRecord) -> TenantRecord:
-            if record.is_being_deleted or (record.is_gone and grants):
+            if record.is_being_deleted or (record.is_gone and (grants or not may_create)):
                 return record
             if record.is_gone:
                 record = TenantRecord(recreated_at=self._now())
@@ -63,6 +66,11 @@ class TenantManager:
             record = await self._update(tenant, change, dry_run=dry_run)
             if record.is_being_deleted:
                 raise TenantConflict(f"tenant {tenant} is being deleted; retry when its state is `deleted`")
+            if record.is_gone and not may_create:
+                raise TenantConflict(
+                    f"tenant {tenant} was deleted, so it cannot be suspended or resumed; to create it again, "
+                    f"omit `suspended`, or run `kn-lambda tenant set {tenant}`"
+                )
             if record.is_gone:
                 raise TenantConflict(
                     f"the stack still grants access to the deleted tenant {tenant}; remove it from "
@@ -91,19 +99,29 @@ class TenantManager:
             await self.threads.call(self.held_events.discard, function)
             await self._set_paused(function, paused=False)
 
+    async def find_ownership_problem(self) -> str:
+        """Return why a deletion leaves objects in the context bucket, or an empty string."""
+        return await self.threads.call(self.deps.ownership.find_problem)
+
+    async def count_objects(self, tenant: str) -> ObjectCounts:
+        """Count the objects that a tenant's deletion would delete and keep."""
+        functions = self.deps.function_list
+        return await self.threads.call(lambda: Erasure(self.deps, tenant, [*functions.ids(tenant)]).count())
+
     async def delete(self, tenant: str, sender: Sender) -> TenantRecord:
-        """Start a tenant's deletion, unless it has been started."""
+        """Start a tenant's deletion, unless it is running, or has left nothing that it could delete now."""
         identity = self.deps.system.uuid().hex
 
         def change(record: TenantRecord) -> TenantRecord:
-            if record.is_being_deleted or record.is_gone:
+            if record.is_being_deleted:
                 return record
             by = (sender.name, *sender.also)
-            return replace(
-                record, state=State.DELETING, changed_at=self._now(), deletion=identity, deleted_by=by
-            )
+            state = State.ERASING if record.is_gone else State.DELETING
+            return replace(record, state=state, changed_at=self._now(), deletion=identity, deleted_by=by)
 
-        if change(record := await self.read(tenant)) == record:
+        if (record := await self.read(tenant)).is_being_deleted:
+            return record
+        if record.is_gone and (counts := await self.count_objects(tenant)).complete and not counts.deleted:
             return record
         entry = AuditEntry(action="tenant.delete", resource_name=tenant, tenant=tenant, user=sender.name)
         async with self.audit_log.record(entry):

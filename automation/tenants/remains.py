@@ -23,7 +23,7 @@ def find_grants(
 
 
 def list_remains(
-    tenant: str, settings: AutomationSettings, grants: Sequence[str], sso_claim: str
+    tenant: str, settings: AutomationSettings, grants: Sequence[str], sso_claim: str, ownership_problem: str
 ) -> list[dict[str, str]]:
     """Return the kind and the description of everything that may remain."""
     tables = {
@@ -36,6 +36,13 @@ def list_remains(
         "stack_keys": keys and f"its entries in the stack keys {keys}",
         "sso_claims": sso_claim
         and f"users whose claim {sso_claim} names it; remove them before you reuse the ID",
+        "context_bucket": ownership_problem
+        and "its logs, runs and other objects that no record names, which a new tenant with this ID could "
+        f"read: {ownership_problem}, and delete the tenant again",
+        "source_bucket": ""
+        if settings.has_created_buckets
+        else f"its code in s3://{settings.source_bucket}/{naming.OWN_SOURCES}{tenant}/ and in the folders of "
+        "its stages, because the stack did not create that bucket; delete it before you reuse the ID",
         "usage": f"its hourly usage totals, for {settings.tenants.usage_days} days",
         "images": f"its images in {settings.image_repository}"
         + (f", until they have been unused for {minutes} minutes" if minutes else "")

@@ -64,7 +64,7 @@ class Suspensions:
             FunctionId.from_json(entry): any(
                 each["reason"] == Reason.SUSPENDED for each in entry["status"]["conditions"]
             )
-            for entry in deps.function_list.summaries(tenant)
+            for entry in deps.function_list.summaries(tenant, skip_unreadable=True)
             if entry["revision"]
         }
         outdated = [function for function in applied if applied[function] != record.suspends(function)]
@@ -83,6 +83,8 @@ class Suspensions:
                 elif state.deployment:
                     self._released_count += self._held.release(state.function)
         if not (outdated or resumed) and started_at > record.changed_at + SETTLING_SECONDS:
+            # The readable functions have followed. This fails while another one may not have.
+            list(deps.function_list.ids(tenant))
             deps.tenants.update(
                 tenant, lambda current: replace(current, changed_at=0) if current == record else current
             )

@@ -86,6 +86,9 @@ class UpdatePolicies(Protocol):
     def is_suspended(self, function: FunctionId) -> bool:
         """Whether a function must get no new work."""
 
+    def owns_context_bucket(self) -> bool:
+        """Whether objects that no record names may be deleted by their prefix."""
+
 
 class ServiceReader(ServiceObserver, ReplicaLister, Protocol):
     """Reads functions' Knative Services, and the control plane's own pods."""

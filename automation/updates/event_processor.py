@@ -9,7 +9,7 @@ import contextlib
 import datetime
 import io
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -78,7 +78,6 @@ from automation.ports import (
     ImageRegistry,
     ObjectLocation,
     ResourceGone,
-    SourceStore,
     StackMoved,
 )
 from automation.rollouts import public_probe
@@ -533,28 +532,28 @@ def _execute_commands(commands: Sequence[Command], change: _Change, deps: Collab
             elif command.key:
                 deps.store.remove_context(command.key)
             else:
-                _remove_contexts(change.record.state, deps.store, deps.settings.context_bucket, deps.state)
+                _remove_contexts(change.record.state, deps)
     return reply
 
 
-def _remove_contexts(
-    deleted: FunctionState, store: SourceStore, bucket: str, get_state: Callable[[FunctionId], FunctionState]
-) -> None:
+def _remove_contexts(deleted: FunctionState, deps: Collaborators) -> None:
     """Remove the uploaded code and the build contexts that a function had when it was deleted.
 
     Other contexts are retained, because another replica may already have stored the context of the next
-    build.
+    build. So are other uploads, if the bucket may be another environment's.
     """
-    function = deleted.function
+    function, store, bucket = deleted.function, deps.store, deps.settings.context_bucket
     ids = function.third_party_id, function.parser_id
     hashes = deleted.content_hashes | {str(handled.fields.get("content_hash")) for handled in deleted.handled}
     known_keys = {naming.context_key(*ids, content_hash) for content_hash in hashes}
     known_keys |= {deleted.build.context_key} if deleted.build else set()
+    sources = (deleted.build, *(deployment.origin for deployment in deleted.deployments))
+    known_keys |= {source.location.removeprefix(f"s3://{bucket}/") for source in sources if source}
     folder = ObjectLocation(bucket=bucket, key=naming.context_folder(*ids))
     for key in sorted(store.keys(folder)):
-        if naming.is_context_key(key) and key not in known_keys:
+        if key not in known_keys and (naming.is_context_key(key) or not deps.policies.owns_context_bucket()):
             continue
-        build = get_state(function).build
+        build = deps.state(function).build
         if build is None or build.context_key != key:  # otherwise the same code is being built again
             store.remove_context(key)
 

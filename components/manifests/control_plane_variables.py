@@ -31,6 +31,8 @@ from components.manifests.variable_formats import (
 from components.naming import ENVIRONMENTS
 from kn_common.variables import SECRET, setting
 
+CREATED: Final = "created"
+CLAIMED: Final = "claimed"
 _FUNCTION_URL: Final = "http://{name}.{namespace}.svc.cluster.local"
 _FUNCTION_LOG_LEVEL: Final = one_of("debug", "info", "warning", "error")
 _SOURCE_BYTES: Final = integer(1, 1024**3)
@@ -90,6 +92,8 @@ class ControlPlaneVariables:
     """Bucket of function code. Defaults to the environment's bucket."""
     context_bucket: str = setting(BUCKET, "", variable="S3_TMP_BUCKET")
     """Bucket of build contexts. Defaults to the environment's bucket."""
+    storage_ownership: str = setting(one_of(CREATED, CLAIMED), "", variable="STORAGE_OWNERSHIP")
+    """Whether the stack has created the buckets, or the operator has claimed the context bucket."""
     source_fallback: bool = setting(FLAG, False, variable="SOURCE_FALLBACK")
     """Whether an operator's `build.start` reads the shared location if an isolated tenant has no code."""
     source_max_file_bytes: int = setting(_SOURCE_BYTES, SOURCE_FILE_BYTES, variable="SOURCE_MAX_FILE_BYTES")

@@ -17,7 +17,7 @@ from components import naming
 from components.engines import EMBEDDED, ENGINE_VARIABLE, ENGINES
 from components.manifests import stores
 from components.manifests.capacity import Capacity
-from components.manifests.control_plane_variables import ControlPlaneVariables
+from components.manifests.control_plane_variables import CLAIMED, CREATED, ControlPlaneVariables
 from components.manifests.external_secrets import REGISTRY, STORAGE
 from components.manifests.image_mirror import mirrored
 from components.manifests.mesh import MESHES, Mesh
@@ -191,6 +191,7 @@ class PlatformSettings(Group):
             result |= to_variables(RegistrySettings, unused_image_minutes="")
         if self.storage.provider == AWS:
             result |= to_variables(StorageSettings, expiry="")
+        result |= to_variables(ControlPlaneVariables, storage_ownership=self.storage_ownership)
         result |= to_variables(ControlPlaneVariables, source_fallback=self.has_source_fallback)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))
@@ -225,6 +226,13 @@ class PlatformSettings(Group):
         """Whether the stack runs the object storage inside the cluster."""
         url = stores.storage_url(stores.namespace_name(self.namespace))
         return self.stores.stores == CLUSTER and self.storage.endpoint == url
+
+    @property
+    def storage_ownership(self) -> str:
+        """Why the control plane may write the owner object into a bucket that is not empty, or ""."""
+        if self.storage.provider == AWS or self.runs_storage:
+            return CREATED
+        return CLAIMED if self.storage.expiry and "storageExpiry" in self.explicit_keys else ""
 
     @property
     def functions_image(self) -> str:

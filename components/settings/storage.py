@@ -84,12 +84,15 @@ class StorageSettings(Group):
     """
     context_days: int = setting(values.count, 7, variable="STORAGE_CONTEXT_DAYS")
     """Days after which uploads, build contexts, builds, logs, runs and invocation histories expire."""
-    expiry: bool = setting(values.flag, False, variable="STORAGE_EXPIRY")
+    expiry: bool = setting(
+        values.flag, False, derived=lambda environment, _: environment == "local", variable="STORAGE_EXPIRY"
+    )
     """Whether the control plane deletes expired objects from S3-compatible storage.
 
-    The buckets that the stack creates in AWS always have lifecycle rules instead.
+    The buckets that the stack creates in AWS always have lifecycle rules instead. Setting the key to `true`
+    also [claims an existing context bucket](../operations/retention.md#bucket-ownership).
 
-    Default: `true` for the in-cluster storage; otherwise `false`.
+    Default: `true` for the in-cluster storage and in `local`; otherwise `false`.
     """
     version_days: int = setting(values.count, 30)
     """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently."""

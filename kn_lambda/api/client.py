@@ -12,6 +12,7 @@ from automation.api_types.common import ConfigurationJson, OwnedJson, PageJson
 from automation.api_types.functions import FunctionJson, FunctionListJson, FunctionSummaryJson
 from automation.api_types.plans import PendingPlanJson, PlanListJson
 from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson
+from automation.functions.texts import describe_unreadable
 from components import stages
 from kn_lambda.api.responses import (
     Response,
@@ -137,9 +138,24 @@ class Service(Transport):
         """Return the run with an ID or ID prefix. Raises CommandError."""
         return self.get_as(RunDetailsJson, build_path("runs", run_id))
 
-    def list_functions(self, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[FunctionSummaryJson]:
-        """Yield the functions that match a query. Raises CommandError."""
+    def list_functions(
+        self,
+        page_size: int = _PAGE_SIZE,
+        *,
+        on_unreadable: Callable[[str], object] | None = None,
+        **query: object,
+    ) -> Iterator[FunctionSummaryJson]:
+        """Yield the functions that match a query. Raises CommandError.
+
+        A function whose record cannot be read is an error, unless `on_unreadable` takes its name.
+        """
+        seen = set[str]()
         for page in self.pages(FunctionListJson, "/functions", page_size, **query):
+            for name in sorted({*page.get("unreadable", ())} - seen):
+                if on_unreadable is None:
+                    raise CommandError(describe_unreadable([name]), Exit.FAILED)
+                on_unreadable(name)
+                seen.add(name)
             yield from page["functions"]
 
     def list_plans(self, **query: object) -> Iterator[PendingPlanJson]:

@@ -1,11 +1,12 @@
 """The members of an application: claims the declared functions, and finds and prunes the others."""
 
 from argparse import Namespace
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from automation.api_types.functions import FunctionJson
+from automation.functions.texts import describe_unreadable
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.commands.changes import confirm_deletion
@@ -47,10 +48,19 @@ def claim_function(
     )
 
 
-def list_members(service: Service, tenant_id: str, application: str) -> list[str] | None:
+def list_members(
+    service: Service,
+    tenant_id: str,
+    application: str,
+    on_unreadable: Callable[[str], object] = lambda name: None,
+) -> list[str] | None:
     """Return an application's functions in one stage, or None if the control plane does not record them."""
     try:
-        functions = list(service.list_functions(third_party_id=tenant_id, application=application))
+        functions = list(
+            service.list_functions(
+                on_unreadable=on_unreadable, third_party_id=tenant_id, application=application
+            )
+        )
     except CommandError as error:
         if error.status == Exit.USAGE_ERROR:  # It does not know the parameter.
             return None
@@ -69,11 +79,14 @@ class UndeclaredMembers:
         self._removed: dict[str, str] = {}
         """The application of each function that may be pruned."""
         self._skipped: list[str] = []
+        self._unproven: list[str] = []
+        """The removed functions that only a folder's name ties to the application."""
+        self._unreadable = set[str]()
         short_names = {name.partition("/")[2] for name in declared}
         for root, folders in applications.items():
             application, names = application_ids.identify(root), []
             for tenant_id in sorted({name.partition("/")[0] for name in declared}):
-                members = list_members(service, tenant_id, application)
+                members = list_members(service, tenant_id, application, self._unreadable.add)
                 self._is_supported &= members is not None
                 names += [name for name in members or () if name not in declared]
             if not names:
@@ -84,12 +97,30 @@ class UndeclaredMembers:
                     self._skipped.append(name)
                 else:
                     self._removed[name] = application
+            if not application_ids.is_unique(root):
+                self._unproven += [name for name in names if name in self._removed]
 
     def __bool__(self) -> bool:
-        return bool(self._removed or self._skipped)
+        return bool(self._removed or self._skipped or self._unproven)
 
     def report(self, args: Namespace, output: Output) -> None:
         """Name the functions, and check before the deployment that `--prune` can delete them."""
+        if args.prune and self._unreadable:
+            raise CommandError(
+                f"{describe_unreadable(sorted(self._unreadable))}\nnothing was deployed", Exit.FAILED
+            )
+        for name in dict.fromkeys(self._unproven) if args.prune else ():
+            doubt = (
+                "without a Git remote, it may belong to another application whose folder has the same name"
+            )
+            if can_prompt(args, output) and not args.yes:
+                output.warn(f"check {name} before you confirm: {doubt}")
+            else:
+                del self._removed[name]
+                output.warn(
+                    f"{name} keeps running: {doubt}, so --prune deletes it only if you confirm that on a "
+                    f"terminal\n  to delete it: kn-lambda delete {name}"
+                )
         for name in self._skipped:
             output.warn(
                 f"{name} keeps running: it was not found, but its code may still exist, so --prune "

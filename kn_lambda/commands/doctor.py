@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from automation.api_types.status import ConditionJson
+from automation.functions.texts import describe_unreadable
 from components import stages
 from kn_lambda.api.client import Service, version_mismatch
 from kn_lambda.api.connection import connect_service, settings_from_args
@@ -181,8 +182,9 @@ def _check_unknown_functions(service: Service, namespace: str) -> Iterator[Check
 
 
 def _check_functions(service: Service) -> Iterator[CheckResult]:
-    """Report conditions that need attention. Only a missing security fix fails the check."""
-    for function in all_functions(service):
+    """Report conditions that need attention. A missing security fix or an unreadable record fails."""
+    unreadable: list[str] = []
+    for function in all_functions(service, unreadable.append):
         for condition in conditions.needing_attention(conditions.conditions_of(function)):
             ok = False if condition["reason"] in _NEED_REBUILD else None
             yield (
@@ -191,6 +193,9 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
                 f"{stages.format_name(name_of(function))}: {condition['line']}",
                 _remedy(condition),
             )
+    for name in unreadable:
+        problem, _, remedy = describe_unreadable([name]).partition("; ")
+        yield "function", False, problem, remedy
     status = conditions.environment_status(service)
     if status is None:
         return

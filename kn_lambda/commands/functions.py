@@ -11,6 +11,7 @@ from automation.api_types.functions import FunctionJson, FunctionSummaryJson, Ha
 from automation.api_types.status import ConditionJson, StatusJson
 from automation.functions import texts
 from automation.functions.backlog import Backlog
+from automation.functions.texts import describe_unreadable
 from automation.runs.start_texts import describe_cold_starts
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, find_end_of_life, split_runtime
 from components import naming, stages
@@ -51,7 +52,12 @@ def list_functions(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         limit = max(args.limit, 0)
         tenant_id = args.third_party and qualify_tenant(args.third_party, service.settings)
-        listed = service.list_functions(limit + 1, third_party_id=tenant_id, phase=args.phase)
+        listed = service.list_functions(
+            limit + 1,
+            on_unreadable=lambda name: output.warn(describe_unreadable([name])),
+            third_party_id=tenant_id,
+            phase=args.phase,
+        )
         other_stages = set[str]()
 
         def is_selected(entry: FunctionSummaryJson) -> bool:

@@ -5,6 +5,7 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any
 
+from automation.functions.texts import describe_unreadable
 from automation.logs.lines import parse_printed
 from components import stages
 from kn_lambda.api.client import Service
@@ -57,7 +58,9 @@ def logs(args: Namespace, output: Output) -> None:
 
 def _measure_names(service: Service, tenant_id: str, output: Output) -> int:
     """Return the length of the longest function name in a stage, and warn if it has no functions."""
-    functions = service.list_functions(third_party_id=tenant_id)
+    functions = service.list_functions(
+        on_unreadable=lambda name: output.warn(describe_unreadable([name])), third_party_id=tenant_id
+    )
     names = [function["parser_id"] for function in functions if function["third_party_id"] == tenant_id]
     if not names:
         output.warn(f"there are no functions in {describe_target(tenant_id)}")

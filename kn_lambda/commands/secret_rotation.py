@@ -10,6 +10,7 @@ from argparse import Namespace
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
+from automation.functions.texts import describe_unreadable
 from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
 from kn_lambda.api.transport import build_path
@@ -91,9 +92,14 @@ def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) 
     revisions = details["revisions"][:1] if details and details["phase"] != "deleted" else []
     secrets = (entry for revision in revisions for entry in revision["configuration"].get("secrets", ()))
     names = [owner.full_name for entry in secrets if f"{entry['secret']}/{entry['key']}" in references]
+
+    def require_other_tenant(name: str) -> None:
+        if name.startswith(f"{owner.tenant}/"):
+            raise CommandError(describe_unreadable([name]), Exit.FAILED)
+
     names += (
         name_of(function)
-        for function in all_functions(service)
+        for function in all_functions(service, require_other_tenant)
         if references.intersection(function.get("secrets", ()))
     )
     return list(dict.fromkeys(names))

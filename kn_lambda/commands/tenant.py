@@ -61,8 +61,10 @@ def delete(args: Namespace, output: Output) -> int:
         subject = f"tenant {tenant} with its functions ({functions}), secrets, tokens, events, logs and runs"
         if args.plan:
             print_dry_run(output, f"{subject} would be deleted", tenant, tenant=result)
+            _print_counts(result, output)
             _print_remains(result, output)
             return Exit.DONE
+        _print_counts(result, output)
         confirm(f"permanently delete {subject}", args, output)
         result = service.request("DELETE", path).json()
         output.info(f"deleting tenant {tenant}; this continues if you press Ctrl-C")
@@ -103,7 +105,7 @@ def _set_paused(args: Namespace, output: Output, method: str, verb: str) -> None
 def _set_suspended(args: Namespace, output: Output, *, suspended: bool) -> None:
     with connect_service(args) as service:
         (current,) = service.get("/tenants", third_party_id=args.tenant_id)["tenants"]
-        if current.get("state") == "deleted":  # The request would create it again.
+        if current.get("state") == "deleted":  # Before `defaults: v0.5`, the request would create it again.
             raise CommandError(
                 f"tenant {args.tenant_id} was deleted", Exit.UNKNOWN, f"tenant set {args.tenant_id}"
             )
@@ -131,6 +133,14 @@ def _put(service: Service, args: Namespace, output: Output, fields: Mapping[str,
 
 def _build_query(args: Namespace) -> dict[str, str]:
     return {"dry_run": "true"} if args.plan else {}
+
+
+def _print_counts(result: Mapping[str, Any], output: Output) -> None:
+    if counts := result.get("objects"):
+        bound = "" if counts["complete"] else "at least "
+        output.info(
+            f"  stored objects: {bound}{counts['deleted']} to delete, {bound}{counts['kept']} to keep"
+        )
 
 
 def _print_remains(result: Mapping[str, Any], output: Output) -> None:

@@ -17,6 +17,7 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.api_types.rollouts import ReplayTestJson
 from automation.errors import ReplayTestUnavailable
+from automation.functions.texts import describe_unreadable
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, split_runtime, version_key
 from components import naming
 from kn_lambda.api.client import Service
@@ -112,6 +113,7 @@ class _FleetUpgrade:
         self._members: list[_Member] = []
         self._failures_in_a_row = 0
         self._is_stopped = False
+        self._is_incomplete = False
 
     def run(self) -> int:
         """Plan all functions, ask once, and upgrade them. Return the exit status."""
@@ -135,7 +137,11 @@ class _FleetUpgrade:
         finally:
             self._report()
         statuses = (status for state, status in _EXIT_STATUSES.items() if self._select(state))
-        return Exit.FAILED if self._is_stopped else next(statuses, Exit.DONE)
+        return Exit.FAILED if self._is_stopped or self._is_incomplete else next(statuses, Exit.DONE)
+
+    def _note_unreadable(self, name: str) -> None:
+        self._output.warn(describe_unreadable([name]))
+        self._is_incomplete = True
 
     def _select_names(self) -> list[str]:
         """Return the named functions, or else those of the stage whose language may be the target's."""
@@ -145,7 +151,7 @@ class _FleetUpgrade:
         tenant_id = args.third_party and qualify_tenant(args.third_party, service.settings)
         return [
             name_of(entry)
-            for entry in service.list_functions(third_party_id=tenant_id)
+            for entry in service.list_functions(on_unreadable=self._note_unreadable, third_party_id=tenant_id)
             if entry["revision"]
             and (entry["third_party_id"] == tenant_id or service.is_in_stage(entry))
             and (

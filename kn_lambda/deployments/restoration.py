@@ -12,11 +12,12 @@ from functools import partial
 from typing import Any, Final
 
 from automation.api_types.functions import FunctionSummaryJson
+from automation.functions.texts import describe_unreadable
 from kn_lambda.api.client import Service
 from kn_lambda.api.responses import error_from_response
 from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError
-from kn_lambda.project.function_names import name_of
+from kn_lambda.project.function_names import ids_of, name_of
 from kn_lambda.terminal.output import summarize_names
 
 Plan = dict[str, Any]
@@ -49,13 +50,20 @@ def load_plans(service: Service, notify: Callable[[str], None] = lambda text: No
     `notify` receives progress messages, because many functions take minutes.
     """
     plans: list[Plan] = []
+    unreadable: list[str] = []
     with ThreadPoolExecutor(_MAX_WORKERS) as pool:
-        names = map(name_of, all_functions(service))
+        names = map(name_of, all_functions(service, unreadable.append))
         for plan in filter(None, pool.map(partial(_read_plan, service), names)):
             plans.append(plan)
             if not len(plans) % _PROGRESS_INTERVAL:
                 notify(f"checked {len(plans)} functions …")
-    return sorted(plans, key=restore_order)
+    return sorted([*plans, *map(plan_unreadable, unreadable)], key=restore_order)
+
+
+def plan_unreadable(name: str) -> Plan:
+    """Return the plan of a function whose record cannot be read."""
+    details = {"revision": None, "build_seconds": None, "has_image": None, "secrets": list[Any]()}
+    return {**ids_of(name), **details, "action": "impossible", "why": describe_unreadable([name])}
 
 
 def _read_plan(service: Service, name: str) -> Plan | None:
@@ -89,13 +97,12 @@ def renew_all(service: Service) -> Iterator[str]:
             return f"{path}: {error.message}"
         return ""
 
+    unreadable: list[str] = []
+    paths = (_path(name_of(function)) for function in all_functions(service, unreadable.append))
     with ThreadPoolExecutor(_MAX_WORKERS) as pool:
-        yield from filter(
-            None,
-            pool.map(
-                renew_function, (_path(name_of(renew_function)) for renew_function in all_functions(service))
-            ),
-        )
+        yield from filter(None, pool.map(renew_function, paths))
+    if unreadable:
+        yield describe_unreadable(unreadable)
 
 
 def reapply_running(service: Service, plans: Iterable[Plan]) -> list[Plan]:
@@ -158,9 +165,12 @@ def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
             pool.shutdown(cancel_futures=True)
 
 
-def all_functions(service: Service) -> Iterator[FunctionSummaryJson]:
-    """Yield all functions that are not deleted."""
-    return (function for function in service.list_functions() if function["phase"] != "deleted")
+def all_functions(
+    service: Service, on_unreadable: Callable[[str], object] | None = None
+) -> Iterator[FunctionSummaryJson]:
+    """Yield all functions that are not deleted. See `Service.list_functions`."""
+    functions = service.list_functions(on_unreadable=on_unreadable)
+    return (function for function in functions if function["phase"] != "deleted")
 
 
 def _path(name: str) -> str:

@@ -25,7 +25,7 @@ def identify(folder: Path, *, uses_remote: bool = True) -> str:
     """Return an ID such as `github.com/acme/shop//services`. Without a remote, a folder's name stands in."""
     folder = folder.resolve()
     repository = repository_of(folder) or folder
-    name = _name_repository(repository) if uses_remote else repository.name
+    name = _name_repository(repository)[0] if uses_remote else repository.name
     path = "" if folder == repository else f"//{folder.relative_to(repository).as_posix()}"
     text = quote(os.fsencode(normalize_nfc(name + path))) or "/"
     return text if len(text) <= _MAX_LENGTH else hashlib.sha256(text.encode()).hexdigest()
@@ -34,6 +34,11 @@ def identify(folder: Path, *, uses_remote: bool = True) -> str:
 def has_remote(folder: Path) -> bool:
     """Return whether a folder's ID is independent of where it was cloned."""
     return bool(_read_remote(repository_of(folder.resolve()) or folder))
+
+
+def is_unique(folder: Path) -> bool:
+    """Return whether a folder's ID has a Git server's address, so that no other application can have it."""
+    return _name_repository(repository_of(folder.resolve()) or folder.resolve())[1]
 
 
 def find_root(application: str, folder: Path) -> Path | None:
@@ -45,16 +50,17 @@ def find_root(application: str, folder: Path) -> Path | None:
     return None
 
 
-def _name_repository(repository: Path) -> str:
+def _name_repository(repository: Path) -> tuple[str, bool]:
+    """Return a repository's name, and whether that is an address instead of a folder's name."""
     for _ in range(_MAX_LOCAL_CLONES):
         url = _read_remote(repository)
         if match := _URL.fullmatch(url):
             address = f"{match['host'] or match['scp_host']}/{match['path'].strip('/')}"
-            return _PROTOCOL_PARTS.sub("", address.lower())
+            return _PROTOCOL_PARTS.sub("", address.lower()), True
         if not (url and os.path.isdir(origin := repository / url.removeprefix("file://"))):
             break
         repository = origin.resolve().parent if origin.name == ".git" else origin.resolve()
-    return repository.name.removesuffix(".git")
+    return repository.name.removesuffix(".git"), False
 
 
 def _read_remote(repository: Path) -> str:

@@ -302,7 +302,7 @@ async def _load_list_context(console: Console, request: Request) -> dict[str, An
             return {"name": str(function_from_path(request)), "found": None, "functions": ()}
     tenant_id, stage = request.state.scope.tenant_id, None
     if tenant_id and is_navigation(request):
-        stage = (await console.plan_api.stages.list_stages(tenant_id)).get(tenant_id)
+        stage = (await console.plan_api.stages.list_stages(tenant_id, skip_unreadable=True)).get(tenant_id)
     names = sorted(function.parser_id for function in stage.functions) if stage else []
     return {"place": "runs", "name": "", "found": None, "functions": [(name, name) for name in names]}
 

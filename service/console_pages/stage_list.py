@@ -49,7 +49,8 @@ class StageRow:
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
     manager = console.plan_api.stages
-    lists, releases = SharedQuery(partial(read_summaries, console)), SharedQuery(manager.list_releases)
+    lists = SharedQuery(partial(read_summaries, console))
+    releases = SharedQuery(partial(manager.list_releases, skip_unreadable=True))
 
     async def render_stages(request: Request, place: str) -> Response:
         tenant = request.state.holder.tenant
@@ -57,7 +58,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         problems = Counter(summary["third_party_id"] for summary in summaries if Row(summary).why)
         rows = (
             StageRow(scope=Scope(tenant_id), stage=stage, problems=problems[tenant_id])
-            for tenant_id, stage in (await manager.list_stages(tenant)).items()
+            for tenant_id, stage in (await manager.list_stages(tenant, skip_unreadable=True)).items()
         )
         by_tenant = itertools.groupby(sorted(rows, key=lambda row: row.order), lambda row: row.scope.tenant)
         return console.page(

@@ -37,6 +37,7 @@ from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
 from service.auth.token_creators import UNNAMED
 from service.dependencies import ServiceDependencies
+from service.http.dry_runs import reject_dry_run
 from service.http.errors import NotFound
 from service.http.responses import JSONResponse
 from service.http.throttle import Throttle
@@ -100,7 +101,9 @@ def endpoints(
             else live_status.page(query)
         )
         summaries = await service.data_access(request).summaries(page.functions)
-        return parameters.page_response("functions", summaries, page.after)
+        names = sorted({stack.format_name(query.third_party_id) for stack in page.unreadable})
+        omitted = {"unreadable": names} if names else {}
+        return parameters.page_response("functions", summaries, page.after, **omitted)
 
     async def get_function(request: Request) -> Response:
         # Other parameters are ignored for backward compatibility. Clients may use them to bypass a cache.
@@ -127,6 +130,7 @@ def endpoints(
         return await with_status(request, await require_function(function_from_path(request), check_drift))
 
     async def purge_backlog(request: Request) -> Response:
+        await reject_dry_run(request)
         description = await require_function(function_from_path(request), live_status.describe)
         function = FunctionId.from_json(description)
         entry = AuditEntry(
@@ -219,7 +223,8 @@ async def _list_with_own_cursor(live_status: LiveStatus, query: Query) -> Page:
     """Return a page whose cursor is one of its functions, and never the stack of another tenant."""
     page = await live_status.page(query)
     while page.after and not page.functions:
-        page = await live_status.page(replace(query, after=page.after))
+        following = await live_status.page(replace(query, after=page.after))
+        page = replace(following, unreadable=page.unreadable + following.unreadable)
     if not page.after:
         return page
     last = page.functions[-1]

@@ -20,12 +20,13 @@ def endpoints(manager: StageManager) -> list[Endpoint]:
 
     async def list_stages(request: Request) -> Response:
         query = parameters.validate(request.query_params, {"third_party_id": TENANT_ID})
-        found = await manager.list_stages(select_tenant(request, query.get("third_party_id", "")))
+        scope = select_tenant(request, query.get("third_party_id", ""))
+        found = await manager.list_stages(scope, skip_unreadable=True)
         described = [stage.as_json(tenant_id) for tenant_id, stage in found.items()]
         return JSONResponse({"stages": described, "count": len(described)})
 
     async def delete(request: Request) -> Response:
-        tenant_id, dry_run = request.path_params["third_party_id"], parameters.is_dry_run(request)
+        tenant_id, dry_run = request.path_params["third_party_id"], await parameters.read_dry_run(request)
         is_visible = TENANT_ID.accepts(tenant_id) and request.state.holder.may_access(tenant_id)
         stage = (await manager.list_stages(tenant_id)).get(tenant_id) if is_visible else None
         if stage is None:

@@ -110,21 +110,25 @@ def endpoints(
         return JSONResponse(record.as_json(tenant))
 
     async def delete(request: Request) -> Response:
-        tenant, dry_run, holder = _parse_tenant(request), parameters.is_dry_run(request), request.state.holder
+        tenant, holder = _parse_tenant(request), request.state.holder
+        dry_run = await parameters.read_dry_run(request)
         found, grants = (await stage_manager.list_stages(tenant)).values(), find_grants(tenant)
+        ownership_problem = await manager.find_ownership_problem()
         record = await (manager.read(tenant) if dry_run else manager.delete(tenant, holder.sender))
         claim = service.settings.identity.tenant_claim if service.settings.identity else ""
-        body = {
+        body: dict[str, Any] = {
             "tenant": tenant,
             "state": record.as_json(tenant)["state"],
             "functions": sorted(str(function) for stage in found for function in stage.functions),
             "pending_approvals": sorted(plan for stage in found for plan in stage.pending_deletions.values()),
-            "remains": remains.list_remains(tenant, settings, grants, claim),
+            "remains": remains.list_remains(tenant, settings, grants, claim, ownership_problem),
         }
+        if dry_run and not record.is_being_deleted:  # Clients poll a running deletion with dry runs.
+            body["objects"] = vars(await manager.count_objects(tenant))
         return JSONResponse(body, 202 if record.is_being_deleted and not dry_run else 200)
 
     async def set_paused(request: Request) -> Response:
-        function, dry_run = parameters.function_from_path(request), parameters.is_dry_run(request)
+        function, dry_run = parameters.function_from_path(request), await parameters.read_dry_run(request)
         sender, paused = request.state.holder.sender, request.method == "PUT"
         record = await manager.set_paused(function, sender, paused=paused, dry_run=dry_run)
         return JSONResponse(record.as_json(function.owner))

@@ -10,7 +10,7 @@ import pytest
 
 from components import compat
 from components.settings import ENVIRONMENTS, SettingsError
-from tests.components.examples import ECR, ELSEWHERE
+from tests.components.examples import ECR, ELSEWHERE, UNWATCHED
 from tests.components.manifest_assertions import that
 from tests.components.pulumi_mocks import ROOT, environment, environment_with
 
@@ -135,13 +135,16 @@ def test_custom_namespace_is_used_throughout():
 
 
 def test_warns_about_missing_aws_roles():
-    """The first warning of each stack is about `defaults`."""
-    (_, of_both), (_, of_one) = environment().warnings, environment_with("buildRoleArn").warnings
+    (of_defaults, of_both), (first, of_one) = (
+        environment().warnings,
+        environment_with("buildRoleArn").warnings,
+    )
+    assert of_defaults.startswith("defaults is not set")
+    assert first == of_defaults
     assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
     assert "or set serviceRoleArn to existing roles" in of_one
-    assert (
-        environment_with("awsOidcIssuerUrl").warnings[1:] == environment_with(**ELSEWHERE).warnings[1:] == []
-    )
+    assert environment_with("awsOidcIssuerUrl").warnings == [of_defaults]
+    assert environment(**UNWATCHED, storageExpiry="true").warnings == [of_defaults]
 
 
 def test_aws_environment_requires_sdk(monkeypatch):

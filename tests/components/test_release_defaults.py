@@ -50,19 +50,31 @@ def test_unknown_release_is_rejected():
 
 
 def test_only_a_cluster_without_the_key_is_told_to_set_it():
-    (warning,) = environment(**UNWATCHED).warnings
+    (warning,) = environment(**UNWATCHED, storageExpiry="true").warnings
 
     assert "set defaults to v0.5" in warning
-    assert environment(**UNWATCHED | NEW_STACK).warnings == environment("local").warnings == []
+    assert (
+        environment(**UNWATCHED | NEW_STACK, storageExpiry="true").warnings
+        == environment("local").warnings
+        == []
+    )
 
 
 def test_upgrade_of_the_cluster_storage_says_what_expires():
     keys = UNWATCHED | {"stores": "cluster", "storageEndpoint": ""}
-    (_, warning) = environment(**keys).warnings
+    (of_defaults, warning) = environment(**keys).warnings
 
     assert "after 7 days" in warning
     assert "set storageExpiry to false" in warning
-    assert environment(**keys, storageExpiry="true").warnings[1:] == []
+    assert environment(**keys, storageExpiry="true").warnings == [of_defaults]
+    assert environment(**keys | NEW_STACK).warnings == [warning]
+
+
+def test_preview_says_how_to_claim_an_existing_bucket():
+    (warning,) = environment(**UNWATCHED | NEW_STACK).warnings
+
+    assert "nothing in it expires" in warning
+    assert "set storageExpiry to true" in warning
 
 
 def test_update_does_not_wait_for_an_image_that_is_pushed_later():

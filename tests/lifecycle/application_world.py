@@ -27,7 +27,7 @@ from components.settings.approval_rules import GateSettings
 from kn_lambda.api.client import Service
 from kn_lambda.commands import upgrade
 from kn_lambda.main import main
-from tests.kn_lambda.cli_helpers import CliResult, isolate_home, write_files
+from tests.kn_lambda.cli_helpers import CliResult, git, isolate_home, write_files
 from tests.lifecycle.properties import Violation
 from tests.service.rest_harness import OTHER, TOKEN, RestHarness, bearer, client_of, serving
 
@@ -72,6 +72,8 @@ class ApplicationWorld(RestHarness):
         self.write_tokens("name=ann rights=deploy", f"{OTHER} name=bob rights=approve")
         self.folder, self._portal, self._code = home / "shop", portal, {}
         self.folder.mkdir()
+        git(self.folder, "init")
+        git(self.folder, "remote", "add", "origin", "git@example.com:acme/shop.git")
         self.automation.secret_rotation._continue_soon = lambda: None  # Only `step` continues a change.
         event, sample = (
             TriggeringEvent(id="1", source="s", type="t"),

@@ -40,6 +40,7 @@ def test_id_has_neither_the_protocol_nor_credentials(url, expected, app):
 
 
 async def test_removed_function_is_named_and_only_prune_deletes_it(world, app):
+    git(app, "remote", "add", "origin", "git@example.com:acme/shop.git")
     await world.deploy_all()
     await world.deploy_all("--stage staging")
     shutil.rmtree(app / "two")
@@ -62,6 +63,7 @@ async def test_removed_function_is_named_and_only_prune_deletes_it(world, app):
 
 @pytest.mark.parametrize("obstacle", ["package", "invalid", "canary", "sparse", "pulumi"])
 async def test_prune_leaves_a_function_in_doubt(obstacle, world, app):
+    git(app, "remote", "add", "origin", "git@example.com:acme/shop.git")
     commit(app, "First version", {"three/handler.py": handler(3)})
     await world.deploy_all()
     if obstacle == "sparse":
@@ -88,6 +90,23 @@ async def test_prune_leaves_a_function_in_doubt(obstacle, world, app):
     )
 
     assert not world.state("acme/two").is_gone
+
+
+@pytest.mark.parametrize("remote", [None, "", "/srv/missing.git"])
+async def test_prune_spares_an_application_with_the_same_folder_name(remote, world, tmp_path):
+    await world.deploy_all()
+    other = write_files(
+        tmp_path / "blog/shop", {"feed/handler.py": handler(5), "home/handler.py": handler(6)}
+    )
+    if remote is not None:
+        git(other, "init")
+    if remote:
+        git(other, "remote", "add", "origin", remote)
+    await world.kn(f"deploy {other} --no-wait --yes")
+    world.settle()
+
+    assert "acme/one keeps running" in (await world.kn(f"deploy {other} --prune --yes")).err
+    assert [name for name in ("acme/one", "acme/two") if world.state(name).is_gone] == []
 
 
 async def test_existing_functions_are_adopted_and_clones_keep_them(start, app, tmp_path):
