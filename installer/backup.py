@@ -31,6 +31,7 @@ from installer.backup_secrets import ClusterSecrets, decrypt_secrets, describe_s
 from installer.buckets import Buckets
 from installer.connection import connect_cluster
 from installer.control_plane import ControlPlane
+from installer.restore_plan import plan_restore
 from kn_common.kubernetes_client.rest import NotFound
 from kn_lambda.child_processes import exit_on_signals
 from kn_lambda.config.settings import config_file, read_config
@@ -263,37 +264,31 @@ def _restore_objects(
 ) -> None:
     console, control_plane = session.terminal, environment.control_plane
     with environment.open_buckets() as buckets:
-        missing, changed = _compare(backup, buckets)
+        plan = plan_restore(backup, buckets)
         console.warn(
-            f"  {len(missing):>7}  missing from the storage, to be added\n"
-            f"  {len(changed):>7}  changed since the backup, to be replaced"
+            f"  {len(plan.missing):>7}  missing from the storage, to be added\n"
+            f"  {len(plan.changed):>7}  changed since the backup, to be replaced\n"
+            f"  {plan.skipped_count:>7}  out of date, such as delivered events, to be skipped"
         )
+        for note in plan.notes:
+            console.warn(f"  {sanitize(note)}")
         if args.dry_run:
             return
-        if missing or changed:
+        if plan.missing or plan.changed or plan.tenants:
             _confirm(console, args, "the storage", _STORAGE_WARNING)
             try:
                 console.warn("stopping the control plane …")
                 control_plane.stop()
-                missing, changed = _compare(backup, buckets)  # It may have written until now.
-                buckets.restore(backup, missing + changed)
+                plan = plan_restore(backup, buckets)  # It may have written until now.
+                plan.apply(backup, buckets)
             except BaseException:
                 console.warn(
                     "the restore is unfinished, and the control plane stays stopped\n"
                     f"  to continue: {_format_restore_command(args)}"
                 )
                 raise
-            console.warn(f"restored {_describe(missing + changed)}")
+            console.warn(f"restored {_describe(plan.missing + plan.changed)}")
     control_plane.start()
-
-
-def _compare(backup: Backup, buckets: Buckets) -> tuple[list[Entry], list[Entry]]:
-    """Return the backup's objects that the storage lacks, and those that it has with other content."""
-    etags = buckets.list_etags()
-    return (
-        [entry for entry in backup.entries if (entry.bucket, entry.key) not in etags],
-        [entry for entry in backup.entries if etags.get((entry.bucket, entry.key), entry.md5) != entry.md5],
-    )
 
 
 def _confirm(console: terminal.Terminal, args: argparse.Namespace, subject: str, warning: str) -> None:

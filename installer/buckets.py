@@ -78,6 +78,18 @@ class Buckets:
                 for item in page.get("Contents", ())
             }
 
+    def read(self, location: Location) -> bytes | None:
+        """Return an object's content, or None if it has been deleted."""
+        if not (download := self._download(location)):
+            return None
+        with download[1] as content:
+            return content.read()
+
+    def write(self, location: Location, body: bytes) -> None:
+        """Write one object."""
+        with _translate_errors(f"write {'/'.join(location)}"):
+            self._client.put_object(Bucket=location[0], Key=location[1], Body=body)
+
     def save(self, writer: Writer) -> None:
         """Add all objects to a backup, while the control plane keeps writing.
 

@@ -37,7 +37,7 @@ class _Batch:
         document = json.loads(before := _decompress(body))
         self.results = [change(document) for change in self.changes]
         after = json.dumps(document).encode()
-        return None if after == before else gzip.compress(after, 1, mtime=0)
+        return None if after == before else _compress(after)
 
 
 class Documents:
@@ -51,7 +51,7 @@ class Documents:
 
     def read(self, key: str) -> Document:
         """Return a document, which is empty if it does not exist."""
-        return dict(json.loads(_decompress(self._objects.get(key))))
+        return decode(self._objects.get(key))
 
     def update(self, key: str, change: Callable[[Document], _Result]) -> _Result:
         """Let `change` modify a document, and return its result. It is called again after a conflict.
@@ -79,6 +79,20 @@ class Documents:
         with self._lock:
             if not following.changes:
                 del self._waiting[key]
+
+
+def encode(document: Document) -> bytes:
+    """Return a document as it is stored."""
+    return _compress(json.dumps(document).encode())
+
+
+def decode(body: bytes | None) -> Document:
+    """Return a stored document, which is empty if there is none."""
+    return dict(json.loads(_decompress(body)))
+
+
+def _compress(text: bytes) -> bytes:
+    return gzip.compress(text, 1, mtime=0)
 
 
 def _decompress(body: bytes | None) -> bytes:

@@ -9,7 +9,7 @@ import datetime
 from dataclasses import dataclass
 from typing import Final
 
-from automation.concurrency.listings import TenantKeys
+from automation.concurrency.listings import Bucket, TenantKeys
 from automation.ports import ObjectStore
 from components import naming, stages
 from kn_common.system import System
@@ -35,14 +35,7 @@ class Expiries:
 
     def read_all(self, scope: str = "") -> dict[str, Expiry]:
         """Return the expiry of each temporary stage in a scope, by tenant ID."""
-        expiries: dict[str, Expiry] = {}
-        for key in self._objects.keys(naming.TEMPORARY_STAGES + scope.removesuffix(stages.WILDCARD)):
-            _, tenant_id, seconds, _ = key.split("/")
-            if stages.includes(scope, tenant_id):
-                at = datetime.datetime.fromtimestamp(int(seconds), datetime.UTC)
-                other = expiries.get(tenant_id, Expiry(at, ()))
-                expiries[tenant_id] = Expiry(max(at, other.at), (*other.keys, key))
-        return expiries
+        return read_expiries(self._objects, scope)
 
     def read(self, tenant_id: str) -> Expiry | None:
         """Return a stage's expiry, or None if the stage is not temporary."""
@@ -58,3 +51,15 @@ class Expiries:
         """Remove an expiry. One that was set after it was read remains."""
         for key in expiry.keys:
             self._objects.delete(key)
+
+
+def read_expiries(objects: Bucket, scope: str = "") -> dict[str, Expiry]:
+    """Like `Expiries.read_all`, for any bucket, such as that of a backup."""
+    expiries: dict[str, Expiry] = {}
+    for key in objects.keys(naming.TEMPORARY_STAGES + scope.removesuffix(stages.WILDCARD)):
+        _, tenant_id, seconds, _ = key.split("/")
+        if stages.includes(scope, tenant_id):
+            at = datetime.datetime.fromtimestamp(int(seconds), datetime.UTC)
+            other = expiries.get(tenant_id, Expiry(at, ()))
+            expiries[tenant_id] = Expiry(max(at, other.at), (*other.keys, key))
+    return expiries

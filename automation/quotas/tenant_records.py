@@ -161,7 +161,7 @@ class TenantRecords:
 
         def apply(document: Document) -> TenantRecord:
             stored = document.get(tenant, {})
-            record = change(_parse(stored))
+            record = change(parse_record(stored))
             document[tenant] = {name: value for name, value in (stored | vars(record)).items() if value}
             return record
 
@@ -183,7 +183,9 @@ class TenantRecords:
     def reload(self) -> None:
         """Renew the copy."""
         number = next(self._reads)
-        records = {tenant: _parse(stored) for tenant, stored in self._documents.read(naming.TENANTS).items()}
+        records = {
+            tenant: parse_record(stored) for tenant, stored in self._documents.read(naming.TENANTS).items()
+        }
         limits = defaultdict[str, dict[str, int]](dict)
         for tenant, record in records.items():
             for quota, limit in record.quotas.items():
@@ -195,6 +197,6 @@ class TenantRecords:
                 self._latest_read, self._read_at = number, self._system.monotonic()
 
 
-def _parse(stored: Document) -> TenantRecord:
+def parse_record(stored: Document) -> TenantRecord:
     """Return a record without the fields of later releases, which `update` preserves."""
     return TenantRecord(**{name: value for name, value in stored.items() if name in vars(_DEFAULT)})

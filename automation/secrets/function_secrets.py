@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, Protocol, TypeVar
 
+from automation.concurrency.listings import Bucket
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import InvalidEvent
@@ -66,7 +67,7 @@ def secret_name_of(function: FunctionId) -> str:
     return naming.function_secret(function.third_party_id, function.parser_id)
 
 
-def list_indexed(objects: ObjectStore, tenant: str = "") -> Iterator[FunctionId]:
+def list_indexed(objects: Bucket, tenant: str = "") -> Iterator[FunctionId]:
     """Yield the functions in a scope, or all, that have a Secret. Raises DependencyUnavailable."""
     for key in objects.keys(naming.SECRET_INDEX + tenant.removesuffix(stages.WILDCARD)):
         third_party_id, _, parser_id = key.removeprefix(naming.SECRET_INDEX).partition("/")

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from kn_common.state_storage.errors import StackError
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]{1,100}")
+STACKS = ".pulumi/stacks/"
 ORGANIZATION = "organization"
 """The only organization of file and bucket backends."""
 
@@ -38,12 +39,12 @@ class StackRef:
     @property
     def checkpoint_key(self) -> str:
         """Path of the uncompressed checkpoint."""
-        return f".pulumi/stacks/{self.project}/{self.name}.json"
+        return f"{STACKS}{self.project}/{self.name}.json"
 
     @property
     def tags_key(self) -> str:
         """Path of the stack's tags, if it has any."""
-        return f".pulumi/stacks/{self.project}/{self.name}.pulumi-tags"
+        return f"{STACKS}{self.project}/{self.name}.pulumi-tags"
 
     @property
     def locks_folder(self) -> str:
