@@ -7,7 +7,7 @@ _PAGE = Path(__file__).parents[1] / "docs/reference/architecture.md"
 RULES = dict(
     re.findall(r"^\| (?:Source|State|Context) \| `(.+?)` \| .+ \| (.+) \|$", _PAGE.read_text(), re.M)
 )
-PERMANENT = tuple(prefix for prefix, rule in RULES.items() if rule == "Never")
+PERMANENT = tuple(prefix for prefix, rule in RULES.items() if rule in ("Never", "With its tenant"))
 
 
 def require_rule(key):

@@ -17,7 +17,8 @@ def test_manual_lists_what_expires_and_what_is_permanent():
     assert {prefix for prefix, rule in RULES.items() if rule.startswith("After `storageContextDays`")} == set(
         naming.EXPIRING
     )
-    assert PERMANENT == ("global/parser/", "names/", "provenance/")
+    assert PERMANENT == ("global/parser/", "third-party/", "names/", "provenance/")
+    assert [prefix for prefix in PERMANENT if RULES[prefix] == "Never"] == ["global/parser/", "names/"]
 
 
 def test_write_below_a_new_prefix_fails():
