@@ -80,7 +80,8 @@ def environment(
 def alert_key(labels: dict[str, str]) -> tuple[str, str]:
     """Returns an alert's name and subject."""
     subjects = (
-        labels.get(label) for label in ("name", "dependency", "component", "source", "event_type", "function")
+        labels.get(label)
+        for label in ("name", "dependency", "component", "source", "event_type", "function", "task")
     )
     return labels["alertname"], next(filter(None, subjects), "")
 
@@ -293,7 +294,7 @@ FAULTS = {
 ALSO_FIRING = {
     ERRORS: {(LETTERS, "")},
     "BuilderServiceDown": {(LETTERS, "")},
-    "RabbitMQDown": {("BackgroundTaskFailing", "")},
+    "RabbitMQDown": {("BackgroundTaskFailing", "alerts")},
     "DependencyServiceDown": {(LETTERS, ""), ("DependencyServiceDown", "state")},
 }
 """Alerts that may also fire.

@@ -11,21 +11,18 @@ REFERENCE = read_page("reference/durable-functions.md")
 
 def test_documented_limits_match_code():
     mebibyte = 1024 * 1024
-    documented = [find_numbers(row[1]) for row in rows(section(REFERENCE, "## Limits"))]
+    documented = {row[0]: " ".join(row[1].split()) for row in rows(section(REFERENCE, "## Limits"))}
 
-    for limits in (
-        {Durable.timeout_seconds / 86400},
-        {
-            operations.MAX_OPERATIONS,
-            operations.MAX_RUN_BYTES / mebibyte,
-            operations.MAX_RESULT_BYTES / mebibyte,
-        },
-        {open_runs.MAX_OPEN_RUNS},
-        {Durable.retention_days},
+    for scope, limit in (
+        ("Duration of a run", f"{Durable.timeout_seconds // 86400} days"),
+        ("Size of a run", f"{operations.MAX_OPERATIONS:,} operations"),
+        ("Size of a run", f"{operations.MAX_RUN_BYTES // mebibyte} MB of stored data"),
+        ("Size of a run", f"a result of {operations.MAX_RESULT_BYTES // mebibyte} MB"),
+        ("Step", f"a result of {operations.MAX_PAYLOAD_BYTES // mebibyte} MB"),
+        ("Function", f"{open_runs.MAX_OPEN_RUNS:,} unfinished runs"),
+        ("Retention", f"{Durable.retention_days} days"),
     ):
-        assert any(limits <= numbers for numbers in documented), limits
-    # This number also occurs in another row, so its own row must match exactly.
-    assert {operations.MAX_PAYLOAD_BYTES / mebibyte} in documented
+        assert f" {limit}" in f" {documented[scope]}"
 
     # The first paragraph is about the SDK's retries of a step, and has numbers of its own.
     _, _, crashes = section(REFERENCE, "## Failure handling").strip().partition("\n\n")

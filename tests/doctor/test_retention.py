@@ -1,18 +1,26 @@
 """Tests the checks of expiry and free space, and what a stack tells the control plane and its operator."""
 
+from automation.retention.ownership import OWNER_KEY
 from components.manifests.service import NAME
 from components.manifests.stores import STORAGE, StoresArgs, volume_claim
 from components.settings import PlatformSettings
-from doctor.retention import check_expiry, check_free_space
+from doctor.retention import check_expiry, check_free_space, check_ownership
+from local.emulator.objectstore import ObjectStore
 from service.config.settings import read
 from tests.automation.tables import cases
 from tests.doctor.test_checks import cluster, format_findings, make_object, pod
-from tests.kn_lambda.cli_helpers import Like
+from tests.emulator.objectstore.conftest import serving
+from tests.kn_lambda.cli_helpers import Like, write_files
 
 EXTERNAL = {"storageEndpoint": "http://127.0.0.1:9000", "registryAddress": "registry.test"}
 OPT_IN = (
     "note: nothing deletes build-context/, builds/, runs/, logs/ in the bucket tmp…set storageExpiry true"
 )
+
+
+def make_deployment(variables):
+    container = {"env": [{"name": name, "value": value} for name, value in variables.items()]}
+    return make_object(f"own/{NAME}", spec={"template": {"spec": {"containers": [container]}}})
 
 
 @cases(
@@ -25,9 +33,7 @@ OPT_IN = (
 )
 def test_expiry_is_opt_in_only_for_existing_external_storage(keys, deletes, expected):
     variables = PlatformSettings.parse({"environment": "dev", **keys}).variables() | {"S3_TMP_BUCKET": "tmp"}
-    container = {"env": [{"name": name, "value": value} for name, value in variables.items()]}
-    deployment = make_object(f"own/{NAME}", spec={"template": {"spec": {"containers": [container]}}})
-    assert format_findings(check_expiry(cluster(), [deployment])) == Like(expected)
+    assert format_findings(check_expiry(cluster(), [make_deployment(variables)])) == Like(expected)
 
     required = {
         "ENVIRONMENT": "dev",
@@ -51,3 +57,29 @@ def test_volume_is_noted_before_it_is_full(claim, free_bytes, free_inodes, expec
     live = cluster(pods=[pod("own-stores")], **{"/api/v1/nodes/a/proxy/stats/summary": summary})
     manifests = [volume_claim(STORAGE, StoresArgs(client_namespace="own"))]
     assert format_findings(check_free_space(live, manifests)) == Like(expected)
+
+
+@cases(
+    ({}, "", "ok: …belongs to this environment"),
+    ({"logs/1": ""}, "", "note: …no owner object…nothing in it expires…set storageExpiry to true"),
+    ({"logs/1": ""}, "true", "ok: …"),
+    ({"logs/1": "", OWNER_KEY: "s3://state"}, "", "ok: …"),
+    ({OWNER_KEY: "s3://other"}, "true", "note: …'s3://other'…set storageContextBucket…"),
+)
+def test_missing_proof_of_ownership_is_noted(objects, expiry, expected, tmp_path):
+    (tmp_path / "tmp").mkdir()
+    write_files(tmp_path / "tmp", objects)
+    with serving(ObjectStore(tmp_path)) as server:
+        keys = {
+            "environment": "dev",
+            "defaults": "v0.5",
+            "storageEndpoint": server.url,
+            "storageExpiry": expiry,
+        }
+        variables = PlatformSettings.parse(EXTERNAL | keys).variables() | {
+            "S3_TMP_BUCKET": "tmp",
+            "PULUMI_BACKEND_URL": "s3://state?region=auto",
+            "STORAGE_ACCESS_KEY_ID": "local",
+            "STORAGE_SECRET_ACCESS_KEY": "local-secret",
+        }
+        assert format_findings(check_ownership(cluster(), [make_deployment(variables)])) == Like(expected)

@@ -72,8 +72,11 @@ def promote_fail_and_roll_back(client, tenant, name):
     [run] = eventually(lambda: client.list_runs(name, limit=1))
     assert client.get_run(run["id"])["third_party_id"] == tenant
     assert [usage["tenant"] for usage in client.get_usage(tenant)["tenants"]] == [tenant]
-    for stage in ("test", "production"):
-        client.delete(name, stage=stage)
+    client.delete(name, stage="test")
+    assert client.delete_tenant(tenant, dry_run=True)["functions"] == [name]
+    assert client.invoke(name, {"amount": 1}) == {"total": 3}
+    client.delete(name)
+    assert client.delete_tenant(tenant, dry_run=True)["functions"] == []
 
 
 @pytest.mark.parametrize(

@@ -144,3 +144,30 @@ def test_token_that_contains_another_is_masked_whole(plane):
 
     with pytest.raises(InvalidRequest, match=r"^bad \[token\]$"):
         client.list_tenants()
+
+
+@pytest.mark.parametrize(("stage", "subject"), [("test", "acme..test/parser"), ("production", NAME)])
+def test_delete_reaches_only_its_stage(plane, stage, subject):
+    plane.answers = [Response(200, {"status": "deleted"})]
+
+    plane.client.delete(NAME, stage=stage)
+
+    assert [request.body["subject"] for request in plane.requests] == [subject]
+
+
+def test_dry_run_of_a_tenant_deletion_sends_nothing_else(plane):
+    plane.answers = [Response(200, {"state": "active"})]
+
+    assert plane.client.delete_tenant("acme", dry_run=True) == {"state": "active"}
+    assert [request.query for request in plane.requests] == [{"dry_run": "true"}]
+
+
+def test_deployment_without_a_spec_keeps_the_settings(plane):
+    for spec, command in ((None, "service.update"), ({}, "function.deploy")):
+        plane.answers = [
+            Response(200, {"bucket": "b", "key": "k"}),
+            Response(202, {"status": "parked", "plan_id": "1"}),
+        ]
+        with pytest.raises(Pending):
+            plane.client.deploy(NAME, b"{}", spec=spec)
+        assert plane.requests[-1].body["type"] == f"io.knative.lambda.command.{command}"

@@ -419,3 +419,25 @@ async def test_later_tenant_reads_neither_the_usage_nor_the_logs_in_loki(world, 
     assert list(loki.lines(FunctionId("acme", "app"), 0, 10)) == []
     assert f"{created_at}000000000" in repr(other_program.requests[0])
     loki.close()
+
+
+async def test_deletion_spares_the_tokens_secrets_and_logs_of_similar_tenants(world):
+    async def populate(tenant):
+        await world.api.post("/tokens", json={"name": "ci", "rights": ["read"], "tenant": tenant})
+        await world.api.post(f"/tenants/{tenant}/secrets", json={"values": {"KEY": "value"}})
+        for key in (f"logs/{tenant}/acme/1", f"logs/_lines/{tenant}/acme/1", f"logs/_budgets/{tenant}"):
+            world.objects.put(key, b"", "")
+
+    for tenant in (neighbors := {"acme-2", "Acme", "acme.x"}):
+        await populate(tenant)
+    others = world.list_keys()
+    await populate("acme")
+
+    await world.api.delete("/tenants/acme")
+
+    assert await world.settle() == "deleted"
+    assert world.list_keys() == others | {naming.TENANTS}
+    assert {token.tenant for token in (await world.automation.stored_tokens.read_all()).values()} == neighbors
+    assert {
+        name for name in ("acme", *neighbors) if world.secret_storage.read(naming.shared_secret(name))
+    } == neighbors

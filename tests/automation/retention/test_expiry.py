@@ -11,7 +11,9 @@ from automation.events.job_limits import JobChanges
 from automation.events.json_text import JsonText
 from automation.events.model import JobStart
 from automation.functions import serialization
+from automation.retention.ownership import OWNER_KEY
 from automation.secrets.secret_changes import OpenChange
+from automation.settings import AutomationSettings
 from components import naming
 from components.settings.approval_rules import GateSettings
 from service.http.cloudevents import serialize_message
@@ -163,3 +165,30 @@ async def test_history_and_failure_summary_follow_the_retention_period(days, cou
     history = world.parts.invocation_history.list_invocations(world.function)
     assert len({invocation.at for invocation in history}) == count
     assert len(world.parts.runs.summaries.read(world.function).attempts) == count
+
+
+@pytest.mark.parametrize(
+    ("existing", "ownership", "expires"),
+    [
+        ("", "", True),
+        ("photos/1.jpg", "", False),
+        ("photos/1.jpg", "claimed", True),
+        (OWNER_KEY, "claimed", False),
+    ],
+)
+async def test_existing_bucket_expires_only_with_its_owner_object(
+    existing, ownership, expires, world, monkeypatch
+):
+    monkeypatch.setattr(AutomationSettings, "has_created_buckets", False)
+    if existing:
+        world.parts.objects.put(existing, b"s3://other-state", "text/plain")
+    world.reconfigure(storage_ownership=ownership)
+    await world.automation.ready()
+    for key in (keys := {f"{prefix}own/file" for prefix in naming.EXPIRING}):
+        world.parts.objects.put(key, b"", "text/plain")
+    world.reconfigure(storage_ownership="")
+    world.clock.forward(days=8)
+
+    await world.run_tasks("retention")
+
+    assert world.files().keys() == ({existing} - {""}) | ({OWNER_KEY} if expires else keys)

@@ -1,5 +1,6 @@
 """Deleting a tenant leaves its data in no bucket, Kubernetes object or queue, and spares a similar tenant."""
 
+import asyncio
 import base64
 import contextlib
 import gzip
@@ -11,10 +12,14 @@ from pathlib import Path
 
 import pytest
 
+import kn_lambda
+from automation.concurrency.documents import decode
+from components import naming
 from kn_lambda.config import local_platforms
 from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import Exit
 from local import stack_configuration
+from local.api_tokens import tokens_file
 from local.client import Client
 from local.processes import Session
 from tests.e2e.conftest import Terminal
@@ -105,7 +110,19 @@ async def session(tmp_path, monkeypatch):
         await session.stop()
 
 
-async def test_marker_of_a_deleted_tenant_is_found_nowhere(session, capsys):
+async def kill_during_deletion(session):
+    """Kill the control plane while it deletes the functions, and again while it erases the data."""
+    client = kn_lambda.Client(session.addresses.service, tokens_file(session.addresses).read_text())
+    with pytest.raises(kn_lambda.Pending):
+        await asyncio.to_thread(client.delete_tenant, "acme", timeout=0)
+    await session.restart_service(kill=True)
+    records = next(session.data.glob(f"buckets/*/{naming.TENANTS}"))
+    await eventually_async(lambda: decode(records.read_bytes())["acme"]["state"] != "deleting", 180)
+    await session.restart_service(kill=True)
+
+
+@pytest.mark.parametrize("replica", ["running", "killed"])
+async def test_marker_of_a_deleted_tenant_is_found_nowhere(replica, session, capsys):
     kn = Terminal(capsys)
     places = (
         "/code/",
@@ -114,6 +131,8 @@ async def test_marker_of_a_deleted_tenant_is_found_nowhere(session, capsys):
         "/journals/",
         "dead-letters/",
         "secrets/",
+        "tokens",
+        "/logs/_lines/",
         "jobs/run-",
     )
     for tenant, marker in MARKERS.items():
@@ -124,6 +143,12 @@ async def test_marker_of_a_deleted_tenant_is_found_nowhere(session, capsys):
         )
     kept = {name for name in await find_marker(session, "acme-2") if any(place in name for place in places)}
 
+    await kn("tenant delete acme --dry-run")
+    found = await find_marker(session, "acme")
+    assert [place for place in places if place not in str(found)] == []
+
+    if replica == "killed":
+        await kill_during_deletion(session)
     assert "not deleted: backups" in (await kn("tenant delete acme --yes")).err
 
     assert await find_marker(session, "acme") == set()
