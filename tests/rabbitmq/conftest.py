@@ -46,6 +46,7 @@ PORTS = (5672, 5671, 15672, 15671, 15692, 15691)
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 STATISTICS_INTERVAL_MS = 200
 """How often RabbitMQ updates its statistics. The default of five seconds would slow the tests."""
+LOOPBACK_DISTRIBUTION = "-kernel inet_dist_use_interface {127,0,0,1}"
 FREQUENT_SAMPLES = "".join(
     f"management.sample_retention_policies.{policy}.minute = 1\n"
     for policy in ("global", "basic", "detailed")
@@ -182,7 +183,7 @@ def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
-    # Erlang's distribution binds all addresses, and epmd always binds 127.0.0.1.
+    # The node's name resolves to 127.0.0.1, so Erlang's distribution and epmd listen there.
     with own_address(*PORTS) as (host, ports), reserve_port() as distribution, reserve_port() as names:
         yield from _serve(home, host, (*ports, distribution, names), statistics_interval_ms, settings)
 
@@ -226,7 +227,8 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         "RABBITMQ_PID_FILE": str(home / "pid"),
         # Redeliver events that a full queue rejected after this time, instead of 3 minutes.
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
-        f" -rabbit quorum_tick_interval {statistics_interval_ms}",
+        f" -rabbit quorum_tick_interval {statistics_interval_ms} {LOOPBACK_DISTRIBUTION}",
+        "RABBITMQ_CTL_ERL_ARGS": LOOPBACK_DISTRIBUTION,
     }
 
     def control(*command):
