@@ -221,7 +221,7 @@ def measure_automation_api(target: Cluster, arguments: argparse.Namespace) -> di
     if shutil.which("pulumi") is None:
         return None
     with tempfile.TemporaryDirectory() as folder:
-        engine = AutomationApiEngine(f"file://{folder}")
+        engine = AutomationApiEngine(Path(folder).as_uri())
         try:
             return Bench(engine, target).all(arguments.cli_count, 16)
         finally:

@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections.abc import Sequence
 from concurrent import futures
+from pathlib import Path
 from typing import Any
 
 import psutil
@@ -66,7 +67,7 @@ def create_engine(engine: str, target: Cluster, folder: str) -> DeploymentEngine
     settings = AutomationSettings(
         environment="dev",
         engine=engine,
-        backend_url=f"file://{folder}",
+        backend_url=Path(folder).as_uri(),
         kubeconfig=target.kubeconfig,
         registry="registry.test",
         monitor_image="registry.test/monitor:1",

@@ -73,7 +73,7 @@ def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path
     folder, text = project.folder / STATE_FOLDER, textfiles.read(project.path)
     folder.mkdir(mode=0o700, exist_ok=True)
     _ignore_in_git(project, f"{STATE_FOLDER}/")
-    document = {**yaml_file.load(text, str(project.path)), "backend": {"url": f"file://{folder}"}}
+    document = {**yaml_file.load(text, str(project.path)), "backend": {"url": folder.absolute().as_uri()}}
     project.path.write_text(yaml_file.update_document(text, document), encoding="utf-8")
     return folder
 

@@ -14,11 +14,27 @@ from kn_lambda.errors import CommandError, Exit
 
 _TERMINATE_TIMEOUT_SECONDS: Final = 5
 _DEATH_SIGNAL_LAUNCHER: Final = """
-import ctypes, os, sys
+import os, signal, sys, time
+parent, number, program = int(sys.argv[1]), int(sys.argv[2]), os.getpid()
 if sys.platform == "linux":
-    ctypes.CDLL(None).prctl(1, int(sys.argv[2]))  # PR_SET_PDEATHSIG: a signal when our parent dies
-if os.getppid() == int(sys.argv[1]):
-    os.execvp(sys.argv[3], sys.argv[3:])
+    import ctypes
+    ctypes.CDLL(None).prctl(1, number)  # PR_SET_PDEATHSIG: a signal when our parent dies
+elif os.fork() == 0:  # Other kernels cannot do that, so a child of the program polls.
+    os.closerange(0, 10240)  # It must not keep the program's pipes and locks open.
+    while os.getppid() == program:
+        try:
+            os.kill(parent, 0)
+        except OSError:
+            os.kill(program, number)
+            break
+        time.sleep(0.2)
+    os._exit(0)
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, which the program would inherit.
+if os.getppid() == parent:
+    try:
+        os.execvp(sys.argv[3], sys.argv[3:])
+    except OSError as error:
+        sys.exit(f"cannot run {sys.argv[3]}: {error.strerror}")
 """
 
 
@@ -27,8 +43,10 @@ def with_parent_death_signal(command: Sequence[str], signal_number: signal.Signa
 
     A small launcher requests the signal. `preexec_fn` could deadlock if another thread holds a lock, for
     example during an import. The launcher runs isolated (-I), so it does not import modules from the current
-    folder.
+    folder. Windows cannot replace a process, so the command is unchanged there.
     """
+    if sys.platform == "win32":
+        return list(command)
     return [
         sys.executable,
         "-S",

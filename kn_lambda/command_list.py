@@ -91,7 +91,7 @@ COMMANDS = {
     "login": ("store a token from standard input in the current context", "context:login"),
     "doctor": ("diagnose the connection to the control plane and suggest fixes", "doctor:doctor"),
     "completion": ("print a shell completion script", "completion:completion"),
-    "run": ("run the local platform until Ctrl-C", "env:run"),
+    "run": ("run the local platform until Ctrl-C, or a temporary one for a command", "env:run"),
     "demo": ("start the local platform, deploy every example, print the timings, and stop", "env:demo"),
     "env": (
         "manage cluster environments: up, new, doctor, test, backup, restore, destroy, config and more",

@@ -52,6 +52,10 @@ def _dispatch(argv: list[str]) -> int:
     _, target = COMMANDS[command]
     if not target:
         return _print(overview(command))
+    if command in ("demo", "dev", "env", "run"):
+        from kn_lambda.operating_system import require_unix
+
+        require_unix(f"`kn-lambda {command}`")
     if command == "env":  # The remaining arguments belong to another program.
         from kn_lambda.commands.env import env
 
@@ -61,7 +65,15 @@ def _dispatch(argv: list[str]) -> int:
     from kn_lambda.terminal.ignored_input import find_empty_arguments, find_repeated_flags
     from kn_lambda.terminal.output import Output
 
-    args = build_parser(command, program_name(sys.argv[0])).parse_intermixed_args(arguments)
+    # The arguments of another program are neither parsed nor checked.
+    end = arguments.index("--") if command == "run" and "--" in arguments else len(arguments)
+    arguments, remainder = arguments[:end], arguments[end:]
+    parser = build_parser(command, program_name(sys.argv[0]))
+    args = parser.parse_intermixed_args(arguments)
+    if command == "run":
+        if args.program or remainder == ["--"]:
+            parser.error("put -- and then a command after the flags, such as: -- npm test")
+        args.program = remainder
     reject_both_names(command, arguments)
     remember_invocation(args)
     for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
@@ -115,7 +127,10 @@ def _run(target: str, args: Namespace) -> int:
     from kn_lambda.terminal.output import Output
 
     if isinstance(sys.stdout, TextIOWrapper):  # User data may contain lone surrogates.
-        sys.stdout.reconfigure(errors="backslashreplace")
+        # Windows would write a pipe or a file in its legacy code page, which is not valid JSON.
+        sys.stdout.reconfigure(
+            encoding="utf-8" if sys.platform == "win32" else None, errors="backslashreplace"
+        )
     output = Output(format=args.output, quiet=args.quiet, colour=args.color)
     module, _, function = target.partition(":")
     try:

@@ -25,6 +25,15 @@ def add_to_import_path() -> None:
         sys.path.insert(0, str(ROOT))
 
 
+def module_command(module: str, *options: str) -> list[str]:
+    """Return a command that runs a platform module without PYTHONPATH, which its children would inherit."""
+    script = (
+        f"import runpy, sys; sys.path.insert(0, {str(ROOT)!r}); "
+        f"runpy.run_module({module!r}, run_name='__main__')"
+    )
+    return [sys.executable, "-P", *options, "-c", script]
+
+
 def import_privately(name: str) -> ModuleType:
     """Import a module of the platform in a user's process, whose import path must not change.
 

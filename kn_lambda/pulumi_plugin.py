@@ -11,6 +11,9 @@ def main() -> int:
     platform_code.add_to_import_path()
     from kn_lambda.errors import Exit
 
+    if sys.platform == "win32":
+        sys.stderr.write("error: this plugin needs Linux or macOS; on Windows, run Pulumi in WSL\n")
+        return Exit.USAGE_ERROR
     if find_spec("pulumi") is None:
         from kn_lambda.commands.env import platform_install_command
 

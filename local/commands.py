@@ -31,6 +31,7 @@ from local.processes import ROOT, Session, StartFailed
 from local.progress import Phase, duration, literal_text, phase_table, renderer
 from local.restarts import Backoff, PlatformEnded, supervise
 from local.settings import interactive_environment, tracing_environment
+from local.signals import catch_signals, run_until
 
 WORK = ROOT / ".local"
 CACHE = WORK / "cache"
@@ -67,7 +68,7 @@ async def demo(
     failed: list[str] | None = None
     try:
         console.print("Knative Lambda demo: deploys the example functions, invokes them and deletes them.")
-        addresses = await _start(session, console, fresh=True)
+        addresses = await start_session(session, console, fresh=True)
         async with Client(addresses, session.token) as client, EventRecorder(client) as recorder:
             deployments = await _deploy_all(client, recorder, load_examples(console), console, once=True)
         _report(deployments, console)
@@ -115,20 +116,9 @@ async def run(
         announce=_register_platform,
         configuration=configuration,
     )
-    stopped = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for signal_number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(signal_number, stopped.set)
+    interruption = catch_signals(signal.SIGINT, signal.SIGTERM)
     try:
-        job = asyncio.create_task(_run(session, console, fresh=fresh))
-        stop = asyncio.create_task(stopped.wait())
-        await asyncio.wait({job, stop}, return_when=asyncio.FIRST_COMPLETED)
-        stop.cancel()
-        if not job.done():
-            job.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            return await job
-        return 0
+        return await run_until(interruption, _run(session, console, fresh=fresh)) or 0
     finally:
         if started_processes := session.process_names:
             console.print("\nstopping all processes …")
@@ -152,14 +142,10 @@ def _register_platform(addresses: Addresses) -> None:
 
 async def _run(session: Session, console: Console, *, fresh: bool) -> int:
     """Start everything and keep it running. Return only if the start fails."""
-
-    def report(text: str) -> None:
-        console.print(literal_text(text), soft_wrap=True)
-
     backoff = Backoff()
     while True:
         try:
-            addresses = await _start(session, console, fresh=fresh)
+            addresses = await start_session(session, console, fresh=fresh)
         except StartFailed as error:
             print_failure(console, "failed", error)
             return 1
@@ -167,10 +153,10 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
         try:
             async with asyncio.TaskGroup() as group:
                 for process_name in session.process_names:
-                    group.create_task(supervise(session, process_name, report, Backoff()))
+                    group.create_task(supervise(session, process_name, session.notify, Backoff()))
                 group.create_task(_welcome(session, addresses, console))
         except* PlatformEnded:
-            report(f"restarting the local platform in {backoff.seconds:g} s")
+            session.notify(f"restarting the local platform in {backoff.seconds:g} s")
         await session.stop()
         await backoff.wait()
 
@@ -245,8 +231,10 @@ def _load_addresses(work: Path) -> Addresses:
         raise DeployFailed(NOT_RUNNING) from None
 
 
-async def _start(session: Session, console: Console, *, fresh: bool) -> Addresses:
+async def start_session(session: Session, console: Console, *, fresh: bool) -> Addresses:
+    """Start a session that prints its progress on the console. Raises StartFailed."""
     started_at = time.monotonic()
+    session.notify = lambda text: console.print(literal_text(text), soft_wrap=True)
 
     def report(component: str) -> None:
         console.print(
@@ -254,7 +242,8 @@ async def _start(session: Session, console: Console, *, fresh: bool) -> Addresse
         )
 
     for key in session.configuration.ignored_keys:
-        warning = f"warning: the local platform ignores {key}; remove it from {stack_configuration.FILE}"
+        remedy = f"remove it from --config or {stack_configuration.FILE}"
+        warning = f"warning: the local platform ignores {key}; {remedy}"
         console.print(literal_text(warning, "yellow"), soft_wrap=True)
     addresses = await session.start(report, fresh=fresh)
     console.print(f"  {duration(time.monotonic() - started_at):>8}  ready", highlight=False)

@@ -10,6 +10,7 @@ from typing import Final
 from rich.console import Console
 
 from kn_lambda.child_processes import with_parent_death_signal
+from local.emulator.addresses import NETWORK_VARIABLES
 from local.processes import ROOT
 from local.progress import literal_text
 
@@ -23,7 +24,7 @@ async def run(data: Path, console: Console) -> bool:
     variables = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
     process = await asyncio.create_subprocess_exec(
         *with_parent_death_signal([sys.executable, str(ROOT / SCRIPT), str(data)], signal.SIGKILL),
-        env=variables | {"AWS_CONFIG_FILE": os.devnull},
+        env=variables | NETWORK_VARIABLES | {"AWS_CONFIG_FILE": os.devnull},
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
     )

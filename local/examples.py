@@ -61,7 +61,11 @@ def _local_files(folder: Path) -> Mapping[str, Path]:
 
 def _stored_files(folder: Path) -> Mapping[str, Path]:
     """Return all files of a folder in the bucket, without applying ignore rules."""
-    return {path.relative_to(folder).as_posix(): path for path in folder.rglob("*") if path.is_file()}
+    return {
+        path.relative_to(folder).as_posix(): path
+        for path in folder.rglob("*")
+        if path.is_file() and path.name != ".DS_Store"
+    }
 
 
 class ExampleTracker:

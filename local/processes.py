@@ -13,7 +13,7 @@ import os
 import shutil
 import signal
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import TextIO
@@ -37,16 +37,16 @@ from local.settings import dead_letter_environment, service_environment, write_o
 ROOT = Path(__file__).resolve().parent.parent
 PLATFORM = "platform"
 SERVICE = "service"
-LABELS = {PLATFORM: "local platform", SERVICE: "control plane"}
-"""Display names of the processes."""
 DEAD_LETTER_API = "dead-letter-api"
 """Names of the child processes and of their logs."""
+LABELS = {PLATFORM: "local platform", SERVICE: "control plane", DEAD_LETTER_API: "dead letter API"}
+"""Display names of the processes."""
 
 _APPLIED_ADDRESSES_FILE = "settled.json"
 """File with the addresses that were last applied to all objects."""
 
 _LOG = logging.getLogger(__name__)
-_STARTUP_TIMEOUT_SECONDS = 60
+_NOTICE_INTERVAL_SECONDS = 20
 _SHUTDOWN_TIMEOUT_SECONDS = 15
 
 
@@ -70,6 +70,8 @@ class Session:
     """Whether the dead letter API is started."""
     announce: Callable[[Addresses], None] = lambda addresses: None
     """Called with the addresses before other programs can find them in the data folder."""
+    notify: Callable[[str], None] = field(default=_LOG.warning, kw_only=True)
+    """Called with a message while the start takes long."""
     configuration: stack_configuration.StackConfiguration = field(default_factory=stack_configuration.load)
     addresses: Addresses | None = None
     token: str = ""
@@ -108,8 +110,9 @@ class Session:
             self.addresses = replace(self.addresses, dead_letter_api=url)
         self.announce(self.addresses)
         self.addresses.save()
-        await prepared
-        await self._update_environment(lost=previous_addresses is None)
+        with self._repeat_notice("the environment stack is still being applied"):
+            await prepared
+            await self._update_environment(lost=previous_addresses is None)
         report("control plane")
         await self._start_service(port)
         if previous_addresses != self.addresses and any(self.data.glob("state/.pulumi/stacks/*/fn-*")):
@@ -160,17 +163,15 @@ class Session:
         """
         self.data.parent.mkdir(parents=True, exist_ok=True)
         self._lock_file = self.data.with_name(f"{self.data.name}.lock").open("a+")
-        try:
-            async with asyncio.timeout(_SHUTDOWN_TIMEOUT_SECONDS):
-                while not _try_lock(self._lock_file):
-                    if _is_owner_running(self._lock_file):
-                        raise TimeoutError
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise StartFailed(
-                f"another local platform is using {self.data}; stop it first, or choose another folder "
-                "with --work"
-            ) from None
+        notice = f"the previous platform is still stopping; its processes have {self._lock_file.name} open"
+        with self._repeat_notice(notice):
+            while not _try_lock(self._lock_file):
+                if _is_owner_running(self._lock_file):
+                    raise StartFailed(
+                        f"another local platform is using {self.data}; stop it first, or choose another "
+                        "folder with --work"
+                    )
+                await asyncio.sleep(0.05)
 
     async def _start_platform(self) -> Addresses:
         ports = [
@@ -185,7 +186,7 @@ class Session:
                 *ports,
                 *self.platform_arguments,
             ],
-            dict(os.environ),
+            os.environ | {"AWS_EC2_METADATA_DISABLED": "true"},
         )
         await self._wait_for(PLATFORM, lambda: _exists(self.data / "addresses.json"))
         return Addresses.load(self.data)
@@ -221,8 +222,7 @@ class Session:
         variables |= write_outcome_key(self.addresses, self.configuration.outcome_key)
         variables |= self.service_environment
         await self._spawn(name, [self.service_module], variables | dict(settings or {}))
-        async with aiohttp.ClientSession() as http:
-            await self._wait_for(name, lambda: _responds_ok(http, f"http://127.0.0.1:{port}/readyz"))
+        await self._wait_until_ready(name, f"http://127.0.0.1:{port}")
 
     async def start_replica(self, name: str, settings: Mapping[str, str] | None = None) -> Addresses:
         """Start another control plane replica with the same state, and return its addresses.
@@ -243,6 +243,11 @@ class Session:
         """Start the dead letter API. No other process waits for it."""
         assert self.addresses is not None
         await self._spawn(DEAD_LETTER_API, ["service.dead_letters"], dead_letter_environment(self.addresses))
+
+    async def wait_for_dead_letter_api(self) -> None:
+        """Wait until the dead letter API is ready. Raises StartFailed."""
+        assert self.addresses is not None
+        await self._wait_until_ready(DEAD_LETTER_API, self.addresses.dead_letter_api)
 
     @property
     def process_names(self) -> list[str]:
@@ -281,15 +286,30 @@ class Session:
 
     async def _wait_for(self, name: str, ready: Callable[[], Awaitable[bool]]) -> None:
         label = LABELS.get(name, name)
+        with self._repeat_notice(f"the {label} is still starting; its log is {self.log(name)}"):
+            while not await ready():
+                if self._children[name].returncode is not None:
+                    raise StartFailed(f"the {label} exited during startup:\n{self.log_tail(name)}")
+                await asyncio.sleep(0.025)
+
+    async def _wait_until_ready(self, name: str, url: str) -> None:
+        async with aiohttp.ClientSession() as http:
+            await self._wait_for(name, lambda: _responds_ok(http, f"{url}/readyz"))
+
+    @contextlib.contextmanager
+    def _repeat_notice(self, text: str) -> Iterator[None]:
+        """Report a long wait. It has no deadline, because none suits every machine."""
+
+        async def repeat() -> None:
+            while True:
+                await asyncio.sleep(_NOTICE_INTERVAL_SECONDS)
+                self.notify(f"{text} (Ctrl-C stops waiting)")
+
+        task = asyncio.create_task(repeat())
         try:
-            async with asyncio.timeout(_STARTUP_TIMEOUT_SECONDS):
-                while not await ready():
-                    if self._children[name].returncode is not None:
-                        raise StartFailed(f"the {label} exited during startup:\n{self.log_tail(name)}")
-                    await asyncio.sleep(0.025)
-        except TimeoutError:
-            text = f"the {label} was not ready within {_STARTUP_TIMEOUT_SECONDS} s:\n{self.log_tail(name)}"
-            raise StartFailed(text) from None
+            yield
+        finally:
+            task.cancel()
 
     def log(self, name: str) -> Path:
         """Return the path of a child's log."""
@@ -370,5 +390,5 @@ async def _responds_ok(http: aiohttp.ClientSession, url: str) -> bool:
     try:
         async with http.get(url) as response:
             return response.status == 200
-    except aiohttp.ClientError:
+    except (aiohttp.ClientError, TimeoutError):
         return False

@@ -28,6 +28,7 @@ from local.emulator.addresses import (
     MAX_BUILDS,
     MONITOR_IMAGE,
     NAMESPACE,
+    NETWORK_VARIABLES,
     PYTHON_IMAGE,
     REGISTRY,
     SECRET_KEY,
@@ -68,7 +69,7 @@ def service_environment(
             start_events_url=f"http://127.0.0.1:{port}{START_EVENTS_PATH}",
             function_url=f"http://{{name}}.{{namespace}}.localhost:{addresses.gateway.rsplit(':', 1)[1]}",
             kubeconfig=str(Path(addresses.data) / "service-kubeconfig"),
-            backend_url=f"file://{addresses.data}/state",
+            backend_url=Path(addresses.data, "state").absolute().as_uri(),
             passphrase=stack.PASSPHRASE,
             dead_letters_url=addresses.dead_letter_api,
         ),
@@ -121,6 +122,6 @@ def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
 
 
 def _inherited_variables() -> dict[str, str]:
-    return {
+    return NETWORK_VARIABLES | {
         key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR", "PULUMI_HOME") if key in os.environ
     }

@@ -119,7 +119,7 @@ def _write_service_kubeconfig(addresses: Addresses) -> None:
         ).encode(),
         headers={"Authorization": f"Bearer {admin}", "Content-Type": "application/json"},
     )
-    with urllib.request.urlopen(request, timeout=10) as response:  # noqa: S310
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
         token = json.load(response)["status"]["token"]
     config["users"][0]["user"] = {"token": token}
     path = Path(addresses.data) / "service-kubeconfig"

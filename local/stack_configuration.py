@@ -60,8 +60,9 @@ class StackConfiguration:
 
 
 def load(overrides: Mapping[str, str] | None = None) -> StackConfiguration:
-    """Read the stack file. `overrides` has keys without the project's prefix. Raises SettingsError."""
-    texts = _LOCAL_DEFAULTS | _read_file() | dict(overrides or {})
+    """Read the stack file. `overrides` take precedence. Raises SettingsError."""
+    entries = (*_read_file().items(), *(overrides or {}).items())
+    texts = _LOCAL_DEFAULTS | {key.removeprefix(f"{PROJECT}:"): text for key, text in entries}
     outcome_key = texts.pop(OUTCOME_KEY, "")
     try:
         # These settings only ask whether the secret is set. The program gets it as an Output.
@@ -98,4 +99,4 @@ def _read_file() -> dict[str, str]:
     texts = encode_values(document["config"], problems)
     if problems:
         raise SettingsError(problems)
-    return {str(key).removeprefix(f"{PROJECT}:"): text for key, text in texts.items()}
+    return {str(key): text for key, text in texts.items()}

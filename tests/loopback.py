@@ -1,8 +1,10 @@
 """Addresses for other projects' servers, which can neither report their port nor inherit a socket."""
 
 import contextlib
+import os
 from collections.abc import Iterator
 
+from kn_common.loopback import exempt_from_proxy
 from local.emulator.node.pod_addresses import Addresses
 
 
@@ -15,6 +17,7 @@ def own_address(*ports: int) -> Iterator[tuple[str, list[int]]]:
     """
     addresses = Addresses()
     address = addresses.allocate(ports)
+    os.environ.update(exempt_from_proxy(os.environ, address.ip))  # urllib ignores networks in NO_PROXY.
     try:
         yield address.ip, [address.port(port) for port in ports]
     finally:

@@ -91,6 +91,8 @@ GATE_PATHS = (
     "tests/components/test_upgrades.py",
     "tests/docs/",
     "tests/e2e/platforms/test_first_steps.py::test_tutorial_output_matches_commands",
+    "tests/e2e/platforms/test_laptop.py",
+    "tests/e2e/platforms/test_temporary_platform.py::test_two_platforms_run_at_once",
     "tests/e2e/test_main_path.py",
     "tests/kn_lambda/test_package.py",
     "tests/rabbitmq/test_consumer.py",

@@ -84,7 +84,10 @@ LABEL: Final = matching(
     "1 to 63 lower-case letters, digits and '-', not starting or ending with '-'",
 )
 WEB_URL: Final = matching(r"https?://[^\s/?#{}]+[!-~]*", "an absolute http or https URL")
-BACKEND_URL: Final = matching(r"(?:file|s3)://[ -~]+", "a URL that starts with file:// or s3://")
+BACKEND_URL: Final = matching(
+    r"(?:file|s3)://[ -~]+",
+    "a URL that starts with file:// or s3://, with non-ASCII characters percent-encoded",
+)
 FUNCTION_URL: Final = matching(
     r"https?://(?:[^\s{}]|\{name\}|\{namespace\})+",
     "an http or https URL that contains {name} and {namespace}",

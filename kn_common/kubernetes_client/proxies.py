@@ -4,8 +4,7 @@ import ipaddress
 from urllib.parse import urlsplit
 from urllib.request import getproxies_environment
 
-_LOOPBACK_HOSTS = "localhost,127.0.0.0/8,::1"
-"""Hosts that never use a proxy from the environment."""
+from kn_common.loopback import LOOPBACK_HOSTS
 
 
 def proxy_for(url: str, proxy_url: str | None) -> str | None:
@@ -16,7 +15,7 @@ def proxy_for(url: str, proxy_url: str | None) -> str | None:
     """
     env_proxies = getproxies_environment()
     proxy = proxy_url or env_proxies.get(urlsplit(url).scheme)
-    if not proxy_url and _matches_no_proxy(url, f"{_LOOPBACK_HOSTS},{env_proxies.get('no', '')}"):
+    if not proxy_url and _matches_no_proxy(url, f"{LOOPBACK_HOSTS},{env_proxies.get('no', '')}"):
         return None
     if proxy and urlsplit(proxy).scheme not in ("http", "https"):
         raise ValueError(

@@ -34,7 +34,7 @@ class FileBackend:
     @property
     def url(self) -> str:
         """The folder as a file:// URL."""
-        return f"file://{self._root}"
+        return self._root.as_uri()
 
     def read(self, key: str) -> bytes | None:
         """Return the content, or None if the file does not exist."""

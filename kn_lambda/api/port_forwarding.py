@@ -51,16 +51,12 @@ def _find_program() -> list[str]:
     """Return the command that runs kubectl, or its replacement in the `platform` extra."""
     if shutil.which("kubectl"):
         return ["kubectl"]
-    if find_spec("kubernetes") is None:
+    if find_spec("kubernetes") is None or sys.platform == "win32":
         raise CommandError(
             "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHABLE
         )
-    script = (
-        f"import runpy, sys; sys.path.insert(0, {str(platform_code.ROOT)!r}); "
-        "runpy.run_module('installer.port_forward', run_name='__main__')"
-    )
     # The last lines of its output become an error message, which a library's warning would garble.
-    return [sys.executable, "-P", "-Wignore", "-c", script]
+    return platform_code.module_command("installer.port_forward", "-Wignore")
 
 
 class Tunnel:

@@ -83,19 +83,19 @@ class Endpoint:
 
 def _is_loopback(host: str) -> bool:
     network = _network(host)
-    return network.is_loopback if network else host == "localhost"
+    return network.is_loopback if network else f".{host}".endswith(".localhost")
 
 
 def _proxy_for(server: SplitResult) -> str:
     """Return the environment's proxy for a server, or "" if none is set or NO_PROXY matches."""
-    from urllib.request import getproxies_environment, proxy_bypass
+    from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
 
     proxies, host = getproxies_environment(), server.hostname or ""
     if address := _network(host):
         networks = map(_network, proxies.get("no", "").split(","))
         is_exempt = any(network and address.network_address in network for network in networks)
     else:
-        is_exempt = bool(proxy_bypass(host, proxies))
+        is_exempt = bool(proxy_bypass_environment(host, proxies))
     return "" if is_exempt else proxies.get(server.scheme, "")
 
 

@@ -92,8 +92,9 @@ def print_suggestions(words: list[str]) -> int:
     def handle_timeout(number: int, frame: object) -> None:
         sys.exit(0)
 
-    signal.signal(signal.SIGALRM, handle_timeout)
-    signal.alarm(_TIMEOUT_SECONDS)
+    if sys.platform != "win32":
+        signal.signal(signal.SIGALRM, handle_timeout)
+        signal.alarm(_TIMEOUT_SECONDS)
     previous, current = _split_words(words or [""])
     with contextlib.suppress(CommandError):
         for word, text in sorted(set(_suggest(previous, current))):

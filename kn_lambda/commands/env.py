@@ -16,9 +16,11 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
+from kn_common.loopback import exempt_from_proxy
 from kn_lambda import platform_code
 from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.operating_system import require_unix
 from kn_lambda.scaffolding.environment_project import (
     DEFAULT_FOLDER,
     DISTRIBUTION,
@@ -156,11 +158,12 @@ def _exec_module(command: list[str], **variables: str) -> NoReturn:
 
 def _environment(**variables: str) -> dict[str, str]:
     path = os.pathsep.join(filter(None, [str(platform_code.ROOT), os.environ.get("PYTHONPATH")]))
-    return {**os.environ, **variables, "PYTHONPATH": path}
+    return {**exempt_from_proxy(os.environ), **variables, "PYTHONPATH": path}
 
 
 def _require_platform_extra(package: str) -> None:
     """Raise CommandError if `package`, a part of the `platform` extra, is not installed."""
+    require_unix("this command")
     if find_spec(package) is None:
         raise CommandError(
             "this command requires the `platform` extra, but only the client is installed",
@@ -170,15 +173,16 @@ def _require_platform_extra(package: str) -> None:
 
 
 def run(args: Namespace, output: Output) -> NoReturn:
-    """Run a local platform with the examples until Ctrl-C."""
-    _exec_local_platform("run", *(["--fresh"] if args.fresh else []))
+    """Run a local platform with the examples until Ctrl-C, or a temporary one for a command."""
+    keys = (f"--config={key}={value}" for key, value in args.config)
+    _exec_local_platform("run", *(["--fresh"] if args.fresh else []), *keys, *args.program)
 
 
 def _exec_local_platform(*command: str) -> NoReturn:
     """Run the local platform. Its data is in the checkout, or in the user's state folder."""
     _require_platform_extra("aiohttp")
     work = [] if platform_code.IS_CHECKOUT else ["--work", str(state_folder(os.environ))]
-    _exec_module(["local", *work, *command])
+    os.execv(sys.executable, [*platform_code.module_command("local"), *work, *command])  # noqa: S606
 
 
 def demo(args: Namespace, output: Output) -> NoReturn:

@@ -85,7 +85,7 @@ def _write(folder: Path, files: Mapping[str, str], action: str, args: Namespace,
     try:
         for name, text in files.items():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (folder / name).write_text(text, "utf-8")
+            (folder / name).write_text(text, "utf-8", newline="\n")
     except OSError as error:
         raise CommandError(f"cannot {action[:-1]} {folder}: {error.strerror}", Exit.USAGE_ERROR) from None
     output.result({"folder": str(folder)}, str(folder), [str(folder)])

@@ -9,6 +9,7 @@ import os
 import shlex
 import stat
 import string
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -63,7 +64,7 @@ def state_folder(env: Mapping[str, str]) -> Path:
     """
     default = _xdg_folder(env, "XDG_STATE_HOME", ".local/state")
     existing_parent = next(path for path in (default, *default.parents) if os.path.exists(path))
-    if not os.access(existing_parent, os.W_OK | os.X_OK):
+    if sys.platform != "win32" and not os.access(existing_parent, os.W_OK | os.X_OK):
         with contextlib.suppress(OSError):
             private = Path("/", env.get("TMPDIR") or "tmp", f"kn-lambda-{os.getuid()}")
             private.mkdir(mode=0o700, exist_ok=True)
@@ -240,6 +241,8 @@ def _local_platform_layer(
 
 def permissions_warning(path: Path) -> str:
     """Return a warning if other users can read the token file, or an empty string otherwise."""
+    if sys.platform == "win32":  # Its modes do not reflect the access control list.
+        return ""
     try:
         open_to_others = path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)
     except OSError:

@@ -20,6 +20,7 @@ from automation.source import (
 )
 from automation.source.entry_points import AmbiguousEntryPoint
 from components.manifests.function import COMMAND_PREFIX, WEB
+from kn_common.loopback import exempt_from_proxy
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
 from kn_lambda.dev.builds import prepare_command, resolve_variables
@@ -85,7 +86,7 @@ def serve(
         **variables,
     }
     with child_processes.start(
-        command, {**os.environ, **env}, _working_directory(folder, work_dir)
+        command, exempt_from_proxy({**os.environ, **env}), _working_directory(folder, work_dir)
     ) as process:
         forward_args = (process, output, str(work_dir / "code"), str(folder), on_line)
         thread = threading.Thread(target=_forward_output, args=forward_args, daemon=True)

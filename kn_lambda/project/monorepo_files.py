@@ -126,7 +126,7 @@ def describe_omitted_imports(folder: Path, files: Iterable[Path]) -> str:
     if not sources:
         return ""
     return (
-        f"{folder.name} imports {os.path.relpath(next(iter(sources)), folder)}, but shared code is uploaded "
+        f"{folder.name} imports {_relative_name(next(iter(sources)), folder)}, but shared code is uploaded "
         f"only within a Git repository; run `git init` in {os.path.commonpath([folder, *sources])}"
     )
 
@@ -154,14 +154,14 @@ def merge_contents(
     """
     folder = folder.resolve()
     root = dependencies.common_root(folder)
-    (work_dir / FOLDER_FILE).write_text(folder.relative_to(root).as_posix() + "\n")
+    (work_dir / FOLDER_FILE).write_bytes(f"{folder.relative_to(root).as_posix()}\n".encode())
     files = {
         FOLDER_FILE: work_dir / FOLDER_FILE,
         **{file.relative_to(root).as_posix(): file for file in dependencies.files},
     }
 
     def deployed_files(package: Path) -> Collection[str]:
-        prefix = f"{os.path.relpath(package, folder)}/"
+        prefix = f"{_relative_name(package, folder)}/"
         return {name.removeprefix(prefix) for name in running() if name.startswith(prefix)}
 
     packages = {
@@ -175,7 +175,7 @@ def merge_contents(
             for name, path in folder_contents.files.items()
         }
     summaries = {
-        os.path.relpath(package, folder): folder_contents.notices
+        _relative_name(package, folder): folder_contents.notices
         for package, folder_contents in packages.items()
     }
     return replace(
@@ -184,7 +184,7 @@ def merge_contents(
         linked=[
             *contents.linked,
             *summaries,
-            *(os.path.relpath(file, folder) for file in dependencies.files),
+            *(_relative_name(file, folder) for file in dependencies.files),
         ],
         package_notices=[f"{package}: {summary}" for package, summary in summaries.items() if summary],
     )
@@ -295,3 +295,7 @@ def _table(document: Any, *names: str) -> dict[str, Any]:
     for name in names:
         document = document.get(name) if isinstance(document, dict) else None
     return document if isinstance(document, dict) else {}
+
+
+def _relative_name(path: Path, folder: Path) -> str:
+    return Path(os.path.relpath(path, folder)).as_posix()

@@ -45,7 +45,10 @@ def serve(engine_address: str) -> None:
     provider, stopped, parent = FunctionProvider(declarations), threading.Event(), os.getppid()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stopped.set())
-    with contextlib.closing(declarations), grpc.insecure_channel(engine_address) as channel:
+    with (
+        contextlib.closing(declarations),
+        grpc.insecure_channel(engine_address, [("grpc.enable_http_proxy", 0)]) as channel,
+    ):
         server = grpc.server(ThreadPoolExecutor(_MAX_CONCURRENT_CALLS))
         servicer = _Servicer(provider, engine_pb2_grpc.EngineStub(channel))
         provider_pb2_grpc.add_ResourceProviderServicer_to_server(servicer, server)

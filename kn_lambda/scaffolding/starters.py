@@ -109,9 +109,13 @@ def _create_with_dockerfile(template: str, language: str, folder: Path) -> Proje
 
 
 def _read_files(folder: Path) -> dict[str, str]:
-    """Return a template's files by path. An installer may have added bytecode."""
+    """Return a template's files by path. It omits an installer's bytecode and Finder's files."""
     paths = (path for path in sorted(folder.rglob("*")) if path.is_file() and path.suffix != ".pyc")
-    return {path.relative_to(folder).as_posix(): path.read_text("utf-8") for path in paths}
+    return {
+        path.relative_to(folder).as_posix(): path.read_text("utf-8")
+        for path in paths
+        if path.name != ".DS_Store"
+    }
 
 
 def _describe_test(language: str, folder: Path, *, has_packages: bool) -> str:

@@ -40,6 +40,16 @@ def _count(text: str) -> int | str:
     return text if text == "auto" else int(text)
 
 
+def parse_assignment(text: str) -> tuple[str, str]:
+    """Parse the value of `--config`."""
+    key, separator, value = text.partition("=")
+    if not (key and separator):
+        raise argparse.ArgumentTypeError(
+            f"invalid value {text!r}; use KEY=VALUE, such as tenantIsolation=true"
+        )
+    return key, value
+
+
 def _dry_run(text: str) -> Flag:
     return _switch("--dry-run --plan", text, dest="plan")
 
@@ -225,7 +235,23 @@ _DLQ_SCOPE = (
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
 
 FLAGS: dict[str, tuple[Flag, ...]] = {
-    "run": (_switch("--fresh", "delete the functions of earlier sessions before starting"),),
+    "run": (
+        _switch("--fresh", "delete the functions of earlier sessions before starting"),
+        _flag(
+            "--config",
+            "set a stack key for this run; can be repeated",
+            "KEY=VALUE",
+            [],
+            type=parse_assignment,
+            action="append",
+        ),
+        _positional(
+            "program",
+            "after --, a command to run on an empty platform, which is deleted afterwards",
+            "COMMAND",
+            nargs="*",
+        ),
+    ),
     "init": (
         _positional("folder", "the folder to create (default: hello)", default="hello"),
         _switch("--update", "add or update the files for editors and unit tests in an existing function"),
@@ -662,6 +688,7 @@ def _scope_flags(command: str) -> tuple[Flag, ...]:
 
 FLAGS |= {name: (*FLAGS.get(name, ()), *_scope_flags(name)) for name in STAGE_COMMANDS if COMMANDS[name][1]}
 EXAMPLES = {
+    "run": ("run", "run --config defaults=v0.5 -- npm test"),
     "init": ("init hello", "init shop --template http --language typescript"),
     "dev": ("dev hello --event @hello/event.json", "dev .", "dev hello --debug"),
     "deploy": (

@@ -7,6 +7,8 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from kn_common.loopback import LOOPBACK_HOSTS
+
 ENVIRONMENT = "local"
 NAMESPACE = f"knative-lambda-{ENVIRONMENT}"
 BROKER = f"knative-lambda-broker-{ENVIRONMENT}"
@@ -22,6 +24,12 @@ MAX_BUILDS = max(2, (os.cpu_count() or 1) // 2)
 """Maximum number of concurrent build pods."""
 INGRESS_HOST = "broker.localhost"
 """Host name of the Broker ingress in object URLs. The URLs stay valid when its port changes."""
+NETWORK_VARIABLES = {"AWS_EC2_METADATA_DISABLED": "true", "NO_PROXY": LOOPBACK_HOSTS}
+"""Variables of every process that does not inherit the user's environment.
+
+Without them, AWS SDKs ask the instance metadata address for credentials, and HTTP clients on macOS use the
+system's proxy.
+"""
 ACCESS_KEY, SECRET_KEY = "local", "local-secret"
 _FILE = "addresses.json"
 OBJECTS = "objects.jsonl"

@@ -28,6 +28,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
+_VISIBLE = "[!.]*"
+"""Excludes the files that Finder adds to a folder."""
 DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 _REPOSITORY = re.compile(
     r"(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?(?::[0-9]{1,5})?/)?"
@@ -185,7 +187,7 @@ class ImageStore:
         """Return all images, oldest first."""
         references = self._read_references()
         summaries = []
-        for folder in self._images.iterdir():
+        for folder in self._images.glob(_VISIBLE):
             with contextlib.suppress(FileNotFoundError):
                 digest = f"sha256:{folder.name}"
                 created = (folder / "config.json").stat().st_mtime
@@ -243,7 +245,7 @@ class ImageStore:
     def _available_tags(self, reference: Reference) -> str:
         """Return the existing tags of the same repository, for an error message."""
         repository = reference.tagged.rpartition(":")[0]
-        tagged = sorted(unquote(path.name) for path in self._tags.iterdir())
+        tagged = sorted(unquote(path.name) for path in self._tags.glob(_VISIBLE))
         available = [name for name in tagged if name.rpartition(":")[0] == repository]
         return f" (available: {', '.join(available[:5])})" if available else ""
 
@@ -264,7 +266,7 @@ class ImageStore:
 
     def _read_references(self) -> dict[str, set[str]]:
         references: dict[str, set[str]] = {}
-        for file in self._tags.iterdir():
+        for file in self._tags.glob(_VISIBLE):
             with contextlib.suppress(FileNotFoundError):
                 references.setdefault(file.read_text(), set()).add(unquote(file.name))
         return references

@@ -39,7 +39,7 @@ class Asset:
 
 ASSETS: Final = {
     path.name: Asset(path.read_bytes(), _MEDIA_TYPES[path.suffix])
-    for path in sorted((Path(__file__).parent / "static").iterdir())
+    for path in sorted((Path(__file__).parent / "static").glob("[!.]*"))  # Finder adds hidden files.
 }
 """Static files by name."""
 

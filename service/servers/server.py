@@ -6,7 +6,6 @@ On shutdown the server becomes unready, then stops accepting connections, then f
 import asyncio
 import logging
 import os
-import resource
 import socket
 import ssl
 import sys
@@ -23,6 +22,7 @@ from uvicorn.config import STARTUP_FAILURE
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import FairExecutor
 from components.manifests.server_variables import TlsSettings
+from kn_common.open_files import raise_open_file_limit
 from service import VERSION
 from service.config.http_settings import HttpSettings, ProgramSettings
 from service.config.variables import SettingsError
@@ -243,8 +243,6 @@ def run(read: Callable[[Mapping[str, str]], _Settings], build: Callable[[_Settin
     except (SettingsError, CertificateUnusable) as error:
         sys.stderr.write(f"{error}\n")
         return EXIT_INVALID_SETTINGS
-    # Many systems default to 1,024 open files, which anonymous connections could exhaust.
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    raise_open_file_limit()  # Anonymous connections could exhaust the default.
     server.run()
     return 0

@@ -13,6 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import unquote
 
 from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
@@ -314,7 +315,7 @@ class AutomationApiEngine:
         with self._running.stoppable(call.options.cancellation) as stop, ExitStack() as stack:
             url = self._url
             if self._storage.load(call.stack) is None:
-                url = f"file://{stack.enter_context(self._home.scratch())}"
+                url = FileBackend(stack.enter_context(self._home.scratch())).url
             return self._run_operation(call, url, stop)
 
     def _run_stack_command(
@@ -435,7 +436,7 @@ def _prepare_backend_url(backend: Backend, url: str) -> str:
     if not isinstance(backend, FileBackend):
         return url
     try:
-        Path(backend.url.removeprefix("file://")).mkdir(parents=True, exist_ok=True)
+        Path(unquote(backend.url.removeprefix("file://"))).mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise BackendError(f"cannot create {backend.url}: {error.strerror}") from error
     # The CLI writes attribute files in place. A kill can leave one empty, which makes its stack unreadable.

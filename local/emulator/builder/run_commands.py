@@ -16,6 +16,7 @@ _PASSTHROUGH_PREFIXES = ("PIP_", "UV_", "NPM_CONFIG_", "npm_config_")
 _PASSTHROUGH_NAMES = frozenset(
     (
         "ALL_PROXY",
+        "AWS_EC2_METADATA_DISABLED",
         "CURL_CA_BUNDLE",
         "FTP_PROXY",
         "GOCACHE",

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from kn_common.loopback import exempt_from_proxy
+from local.emulator.addresses import NETWORK_VARIABLES
 from local.emulator.apiserver.kinds import Kind
 from local.emulator.images import Image
 from local.emulator.node.environment_variables import expand, variables
@@ -121,12 +123,13 @@ def _environment(
         "KUBERNETES_SERVICE_PORT": str(api.port or ""),
         "KUBERNETES_API_URL": host.api_url,
         "LANG": "C.UTF-8",
+        **NETWORK_VARIABLES,
     }
     image_env = {name: paths.translate_image(value) for name, value in image.config.env.items()}
     if "PATH" in image_env:
         image_env["PATH"] += f":{search_path}"
     env |= image_env | {name: paths.translate(value) for name, value in spec.items()}
-    return env | _listen_variables(env, ip, sandbox.address.ports)
+    return exempt_from_proxy(env) | _listen_variables(env, ip, sandbox.address.ports)
 
 
 def _listen_variables(env: Mapping[str, str], ip: str, ports: Mapping[int, int]) -> dict[str, str]:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 _PATH = re.compile(r"(?:(?<![A-Za-z0-9._~/-])|(?<=://))/(?!/)[^\s:;,=\"'<>|&()]*")
 """An absolute path in a longer string: after `=`, `:`, a quote or `://`, but not inside a word."""
+_LIST_SEPARATOR = re.compile(r":(?!//)")
 
 
 class PathMap:
@@ -38,11 +39,16 @@ class PathMap:
         """
         if "/" not in text:
             return text
-        return _PATH.sub(lambda match: self._locate_image(match[0]), text)
+        return ":".join(map(self._translate_list_entry, _LIST_SEPARATOR.split(text)))
 
     def locate(self, path: str) -> Path | None:
         """Return the host path of an absolute path, or None if it is not in a volume or the image."""
         return self._in_volume(path) or self._in_image(path)
+
+    def _translate_list_entry(self, entry: str) -> str:
+        if os.path.isabs(entry) and os.path.exists(entry):  # `_PATH` would end a host path at a space.
+            return self._locate_image(entry)
+        return _PATH.sub(lambda match: self._locate_image(match[0]), entry)
 
     def _locate_image(self, path: str) -> str:
         is_mount = any(path == mount for mount, _ in self._mounts)

@@ -1,7 +1,8 @@
 """Keeps the files that containers see out of hidden folders, such as `.local`.
 
 Containers see the host's paths. File servers such as Express's `sendFile` reject a path with a component that
-starts with a dot. In a cluster, neither `/app` nor `/tmp` has one.
+starts with a dot. In a cluster, neither `/app` nor `/tmp` has one. Host paths are also substituted into shell
+commands and URLs, so a folder whose name would need quoting is avoided in the same way.
 """
 
 import contextlib
@@ -10,22 +11,23 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.parse import quote
 
 from local.emulator.images import Image
 
 _OWNER_FILE = "owner"
 
 
-def is_hidden(path: Path) -> bool:
-    """Return whether an absolute path has a component that starts with a dot."""
-    return any(part.startswith(".") for part in path.parts)
+def is_unsuitable(path: Path) -> bool:
+    """Return whether an absolute path has a component that starts with a dot, or needs quoting."""
+    return quote(os.fsencode(path)) != str(path) or any(part.startswith(".") for part in path.parts)
 
 
 @contextlib.contextmanager
 def visible_folder(folder: Path) -> Iterator[Path]:
-    """Yield the folder, or if it is hidden, a temporary one that it links to meanwhile."""
+    """Yield the folder, or if it is unsuitable, a temporary one that it links to meanwhile."""
     _remove_replacement(folder)  # A killed platform leaves one.
-    parent = _temporary_parent(folder.parent) if is_hidden(folder) else None
+    parent = _temporary_parent(folder.parent) if is_unsuitable(folder) else None
     if parent is None:
         yield folder
         return
@@ -40,8 +42,8 @@ def visible_folder(folder: Path) -> Iterator[Path]:
 
 
 def unpack_visibly(image: Image, folder: Path) -> Image:
-    """Return an image with its files under `folder` if they are hidden in the store. Thread-safe."""
-    if is_hidden(folder) or not is_hidden(image.rootfs):
+    """Return an image with its files under `folder` if their path in the store is unsuitable. Thread-safe."""
+    if is_unsuitable(folder) or not is_unsuitable(image.rootfs):
         return image
     target = folder / image.rootfs.parent.name
     if not target.exists():
@@ -57,7 +59,7 @@ def unpack_visibly(image: Image, folder: Path) -> Image:
 def _temporary_parent(data: Path) -> Path | None:
     """Return a visible folder for temporary files. Hard links need the file system of `data`."""
     candidates = (Path(name).resolve() for name in (tempfile.gettempdir(), "/var/tmp"))  # noqa: S108
-    usable = [path for path in candidates if not is_hidden(path) and os.access(path, os.W_OK)]
+    usable = [path for path in candidates if not is_unsuitable(path) and os.access(path, os.W_OK)]
     return min(usable, key=lambda path: path.stat().st_dev != data.stat().st_dev, default=None)
 
 

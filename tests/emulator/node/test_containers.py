@@ -67,6 +67,8 @@ async def test_env_comes_only_from_pod_spec(world):
         "HOSTNAME": "informed",
         "KNATIVE_LAMBDA_POD": "informed",
         "LANG": "C.UTF-8",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "NO_PROXY": "localhost,.localhost,127.0.0.1,127.0.0.0/8,::1",
         "KUBERNETES_API_URL": "http://api:8001",
         "KUBERNETES_SERVICE_HOST": "api",
         "KUBERNETES_SERVICE_PORT": "8001",

@@ -6,7 +6,7 @@ import tempfile
 import pytest
 
 from local.emulator.images import ImageConfig, ImageStore
-from local.emulator.node.visible_folders import is_hidden, unpack_visibly, visible_folder
+from local.emulator.node.visible_folders import is_unsuitable, unpack_visibly, visible_folder
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def test_hidden_image_is_unpacked_into_temporary_folder(data):
     stored = store.resolve(store.add(data / "files", ImageConfig()))
     with visible_folder(data / "node") as folder:
         image = unpack_visibly(stored, folder / "images")
-        assert (is_hidden(image.rootfs), (image.rootfs / "index.html").read_text()) == (False, "shop")
+        assert (is_unsuitable(image.rootfs), (image.rootfs / "index.html").read_text()) == (False, "shop")
         assert unpack_visibly(stored, folder / "images") == image
     assert (folder.exists(), (data / "node").is_symlink()) == (False, False)
     assert (stored.rootfs / "index.html").exists()
