@@ -17,6 +17,7 @@ import contextlib
 import datetime
 import json
 import logging
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -54,7 +55,8 @@ Json = Mapping[str, Any]
 
 MAX_LISTED_FUNCTIONS: Final = 20
 """A list across functions includes the invocations of this many recently invoked functions."""
-MAX_RECENT: Final = 60
+MAX_RECENT: Final = 300
+_SAMPLES_PER_MOVE: Final = 60
 _MAX_RECENT_BYTES: Final = 128 * 1024
 """Limits of the small object that spares an invocation from rewriting the whole history."""
 _MAX_PODS: Final = 5
@@ -140,14 +142,19 @@ class InvocationHistory:
             if recent and not (stored and _hour_of(function, stored[0]) == _hour_of(function, recent[0])):
                 for key in _RECENTLY_INVOKED.keys_for(f"{record.reverse_timestamp(self._now())}/{function}"):
                     self._objects.put(key, b"", "application/json")
-            if len(recent) <= MAX_RECENT and len(body := dumps(recent)) <= _MAX_RECENT_BYTES:
+            samples = sum(item.sample is not None for item in recent)
+            has_room = len(recent) <= MAX_RECENT and samples < _SAMPLES_PER_MOVE
+            if has_room and len(body := dumps(recent)) <= _MAX_RECENT_BYTES:
                 return body
             overflow.extend([*recent, *stored])
             return None
 
         def remove_moved(compressed: bytes | None) -> bytes:
             # Another replica may have added more. The newest invocation stays, to tell the indexed hour.
-            remaining = [item for item in loads(compressed) if item not in overflow]
+            moved = defaultdict[int, list[InvocationRecord]](list)
+            for item in overflow:
+                moved[item.at].append(item)
+            remaining = [item for item in loads(compressed) if item not in moved[item.at]]
             return dumps(self._merge(state, [overflow[0].without_sample(), *remaining]))
 
         self._objects.update(_recent_key(function), extend)

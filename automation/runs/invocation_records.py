@@ -185,9 +185,13 @@ def merge_invocations(
     for invocation in sorted(
         (item for item in invocations if oldest < item.at < latest), key=lambda item: item.at
     ):
-        previous = by_event.get(key := (invocation.event.source, invocation.event.id), invocation)
+        previous = by_event.get(key := (invocation.event.source, invocation.event.id))
         # the log line and the sample of one invocation
-        if invocation.at - previous.at < _SAME_INVOCATION_MS and invocation.code == previous.code:
+        if (
+            previous
+            and invocation.at - previous.at < _SAME_INVOCATION_MS
+            and invocation.code == previous.code
+        ):
             event = invocation.event if invocation.sample else previous.event
             correlation_id = invocation.correlation_id or previous.correlation_id
             invocation = replace(

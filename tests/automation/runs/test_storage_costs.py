@@ -43,6 +43,18 @@ def test_invocation_of_another_replica_survives_a_move(storage, monkeypatch):
     assert len(storage.open_history().list_invocations(FUNCTION)) == MAX_RECENT + 2
 
 
+def test_invocation_a_second_needs_one_write_in_most_minutes(storage):
+    history = storage.open_history()
+
+    def store_minute(minute):
+        invocations = [storage.invocation(60 * minute + second) for second in range(60)]
+        return storage.objects.measure(lambda: history.add(FUNCTION, invocations))["PUT"]
+
+    store_minute(0)
+    assert [*map(store_minute, range(1, 7))] == [1, 1, 1, 1, 2, 1]
+    assert len(history.list_invocations(FUNCTION)) == 7 * 60
+
+
 def test_one_invocation_a_minute_needs_under_1000_inodes_a_day(storage):
     history, logs, runs, inodes = storage.open_history(), storage.open_logs(), storage.open_runs(), []
     for minute in range(101):
