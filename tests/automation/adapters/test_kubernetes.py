@@ -247,6 +247,12 @@ def test_lists_and_watches_subscribers(cluster):
     )
 
 
+def test_watch_also_reports_functions_without_subscriptions(cluster):
+    _, version = (subscriptions := cluster.adapter(KubernetesSubscriptions)).list_all()
+    cluster.put("Service", "lambda-acme-silent", labels_for("silent"))
+    assert next(subscriptions.watch(version, 240)) == (FunctionId("acme", "silent"), Subscription())
+
+
 def test_task_cursor_is_shared_and_conditional(cluster):
     first, second = (cluster.adapter(KubernetesTaskCursor, "logs") for _ in range(2))
     assert (first.position(), first.advance(Position(last="fn-a", at=NOW))) == (Position(), True)

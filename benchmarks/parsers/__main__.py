@@ -1,0 +1,197 @@
+"""Measures blocks from `Client.publish` through tenants' parsers to the signed callback, beside Celery.
+
+It exits with 1 if a figure misses its target. Needs Linux and `rabbitmq-server`.
+"""
+
+import math
+import os
+import sys
+import tempfile
+import time
+from argparse import Namespace
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import uvloop
+
+from automation.background.log_collector import FLUSH_SECONDS
+from benchmarks.delivery.load import repeat
+from benchmarks.measure import Measured, options, percentiles, publish
+from benchmarks.parsers.backend import SMALL_BYTES, Block
+from benchmarks.parsers.celery_peer import Celery, start_celery
+from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores, price_requests, read_cpu_seconds
+from benchmarks.parsers.environment import (
+    BACKGROUND,
+    CONSUMER,
+    CONTROL_PLANE,
+    RUNTIME,
+    Environment,
+    start_environment,
+)
+from benchmarks.parsers.soak import soak
+from benchmarks.peers import PeerUnavailable
+from tests.rabbitmq.conftest import SERVER, Rabbit, serving
+
+MAXIMA: Final = {
+    "cpu_to_celery": 1.5,
+    "large_cpu_to_celery": 1.5,
+    "s3_requests_per_result": 0.05,
+    "healthy_p99_ratio": 2,
+    "lost_results": 0,
+    "failed_results": 0,
+}
+MINIMA: Final = {"concurrent_callbacks": 40}
+_LARGE_BYTES: Final = 60_000
+_FAULTY_TENANTS: Final = 5
+"""The number of broken parsers, and also of the tenants whose results are refused."""
+_ROUNDS: Final = 3
+_LONG_BLOCKS, _SHORT_BLOCKS = 20, 5
+"""The lengths of streams. A long one includes the consumer's reads of settings, and two polls of the logs."""
+_FAULT_BLOCKS: Final = 40
+"""Longer than the retries of a refused result, so that they reach their steady rate."""
+_BLOCKS_IN_FLIGHT: Final = 2
+_RABBITMQ_STATISTICS_MS: Final = 5000
+
+
+async def send_blocks(
+    environment: Environment, count: int, size_bytes: int = SMALL_BYTES, **fields: Any
+) -> list[Block]:
+    """Send at most a block a second, each after the outcomes of the previous one, as Celery's client does."""
+    backend, blocks = environment.backend, list[Block]()
+    for _ in range(count):
+        blocks += await backend.stream(environment.client, 1, size_bytes, **fields)
+        if missing := await backend.wait_for_outcomes(blocks[-1:]):
+            raise TimeoutError(f"{missing} outcomes of a block did not arrive")
+    return blocks
+
+
+async def compare_cpu(
+    environment: Environment, celery: Celery, idle_cores: Mapping[str, float], size_bytes: int, blocks: int
+) -> Measured:
+    """Let the platform and Celery take turns, and return the round with the median ratio."""
+    (first,) = await send_blocks(environment, 1, size_bytes)
+    rounds, parsers = list[Measured](), len(first.tenants)
+    for _ in range(_ROUNDS):
+        stream = send_blocks(environment, blocks, size_bytes)
+        ours = await measure_cpu_ms(environment.list_processes(), idle_cores, stream, blocks * parsers)
+        tasks = celery.stream(_SHORT_BLOCKS, size_bytes)
+        theirs = await measure_cpu_ms(celery.list_processes(), idle_cores, tasks, _SHORT_BLOCKS * parsers)
+        ratio = (ours[CONTROL_PLANE] + ours[CONSUMER] + ours[RUNTIME]) / sum(theirs.values())
+        del ours[BACKGROUND]
+        rounds.append({"cpu_to_celery": round(ratio, 2), "cpu_ms": ours, "celery_cpu_ms": theirs})
+    rounds.sort(key=lambda figures: figures["cpu_to_celery"])
+    return rounds[_ROUNDS // 2] | {"cpu_to_celery_rounds": [figures["cpu_to_celery"] for figures in rounds]}
+
+
+async def measure_capacity(environment: Environment) -> Measured:
+    """Measure the peak rate, and how many callbacks a slow receiver gets at once."""
+    backend = environment.backend
+
+    async def send() -> int:
+        await backend.wait_for_outcomes([block := await backend.publish(environment.client)])
+        return len(block.latencies)
+
+    started_at = time.monotonic()
+    rate = sum(await repeat(send, _LONG_BLOCKS, _BLOCKS_IN_FLIGHT)) / (time.monotonic() - started_at)
+    backend.delay_seconds, backend.peak_callbacks = 2, 0
+    await repeat(send, _BLOCKS_IN_FLIGHT, _BLOCKS_IN_FLIGHT)
+    backend.delay_seconds = 0
+    return {"results_per_second": round(rate), "concurrent_callbacks": backend.peak_callbacks}
+
+
+async def measure_isolation(
+    environment: Environment, tenants: Sequence[str], baseline: Sequence[Block]
+) -> Measured:
+    """Compare the latency of healthy tenants beside faulty ones with their latency in `baseline`."""
+    faulty = tenants[:: len(tenants) // (2 * _FAULTY_TENANTS)][: 2 * _FAULTY_TENANTS]
+    environment.backend.refused_tenants = faulty[::2]
+    blocks = await send_blocks(environment, len(baseline), broken=faulty[1::2])
+    assert all(block.errors.keys() == set(faulty[1::2]) for block in blocks), "other parsers have failed"
+    alone, beside = (_summarize_latencies(each, faulty) for each in (baseline, blocks))
+    return {
+        "latency_ms": alone,
+        "latency_with_faults_ms": beside,
+        "healthy_p99_ratio": round(beside["p99"] / alone["p99"], 2),
+    }
+
+
+def _summarize_latencies(blocks: Iterable[Block], excluded: Collection[str]) -> dict[str, float]:
+    latencies = (item for block in blocks for item in block.latencies.items())
+    return percentiles([seconds for tenant, seconds in latencies if tenant not in excluded])
+
+
+async def measure(environment: Environment, celery: Celery, tenants: Sequence[str]) -> Measured:
+    """Measure all figures. Histories and logs are stored by time, so their costs span all healthy phases."""
+    processes, requests, blocks = (
+        environment.list_processes(),
+        environment.s3.trace.requests,
+        environment.backend.blocks,
+    )
+    await celery.stream(1, SMALL_BYTES)
+    idle_cores = await measure_idle_cores(processes | celery.list_processes())
+    requests.clear()
+    before, started_at, earlier_blocks = read_cpu_seconds(processes), time.monotonic(), len(blocks)
+    results = await measure_capacity(environment)
+    large = await compare_cpu(environment, celery, idle_cores, _LARGE_BYTES, _SHORT_BLOCKS)
+    results |= await compare_cpu(environment, celery, idle_cores, SMALL_BYTES, _LONG_BLOCKS)
+    results |= {f"large_{name}": value for name, value in large.items()}
+    baseline = await send_blocks(environment, _FAULT_BLOCKS)
+    while (seconds := time.monotonic() - started_at) < FLUSH_SECONDS:
+        baseline += await send_blocks(environment, 1)
+    count = (len(blocks) - earlier_blocks) * len(tenants)
+    background_seconds = read_cpu_seconds(processes)[BACKGROUND] - before[BACKGROUND]
+    return {
+        **results,
+        "background_cpu_ms": round(background_seconds * 1000 / count, 2),
+        **price_requests(requests, seconds, count),
+        "lost_results": sum(len(block.missing) for block in blocks.values()),
+        "failed_results": sum(len(block.errors) for block in blocks.values()),
+        **await measure_isolation(environment, tenants, baseline[-_FAULT_BLOCKS:]),
+    }
+
+
+async def run(rabbit: Rabbit, folder: Path, args: Namespace) -> Measured:
+    """Start the platform, deploy the parsers, and measure."""
+    tenants = [f"c{number:03}" for number in range(args.parsers)]
+    async with start_environment(rabbit, folder) as environment:
+        print(f"deploying {len(tenants)} parsers", flush=True)
+        await environment.deploy_parsers(tenants)
+        await send_blocks(environment, 2)
+        print(f"measuring for at least {args.soak_seconds or FLUSH_SECONDS} seconds", flush=True)
+        if args.soak_seconds:
+            return await soak(environment, args.soak_seconds)
+        async with start_celery(environment.setup, len(tenants)) as celery:
+            return await measure(environment, celery, tenants)
+
+
+def main() -> None:
+    """Run the benchmark, and publish its results."""
+    args = options(
+        __doc__,
+        parsers=(100, "tenants, each with one parser"),
+        soak_seconds=(int(os.environ.get("SOAK_SECONDS", "0")), "run only the stream, for this long"),
+    )
+    if args.parsers <= 2 * _FAULTY_TENANTS or args.soak_seconds < 0:
+        sys.exit(f"--parsers must be above {2 * _FAULTY_TENANTS}, and --soak-seconds must not be negative")
+    if not SERVER:
+        sys.exit("rabbitmq-server is not on the PATH; install it from conda-forge or Debian")
+    with tempfile.TemporaryDirectory(prefix="bench-parsers-") as name:
+        (home := Path(name) / "rabbitmq").mkdir()
+        with serving(home, statistics_interval_ms=_RABBITMQ_STATISTICS_MS) as rabbit:
+            try:
+                results = {"parsers": args.parsers} | uvloop.run(run(rabbit, Path(name), args))
+            except PeerUnavailable as error:
+                sys.exit(f"cannot install Celery: {error}")
+    targets = {name: f"<= {limit}" for name, limit in MAXIMA.items()}
+    targets |= {name: f">= {limit}" for name, limit in MINIMA.items()}
+    publish("parsers_soak" if args.soak_seconds else "parsers", results, targets)
+    measured = (name for name in targets if name in results)
+    if missed := [
+        name for name in measured if not MINIMA.get(name, 0) <= results[name] <= MAXIMA.get(name, math.inf)
+    ]:
+        sys.exit(f"missed targets: {', '.join(missed)}")
+
+
+if __name__ == "__main__":
+    main()
