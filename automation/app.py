@@ -264,7 +264,7 @@ class Automation:
             system=system,
         )
         close_first(self.invoker)
-        self._callbacks = OutcomeCallbacks(
+        self.callbacks = OutcomeCallbacks(
             scheduler=deps.scheduler,
             backend=deps.outcome_sink,
             find_sender=senders.find,
@@ -272,7 +272,7 @@ class Automation:
             settings=settings,
             system=system,
         )
-        close_first(self._callbacks)
+        close_first(self.callbacks)
         self._invocations: InvocationHandler = InvocationHandler(
             invoker=self.invoker,
             signed_invocations=SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system),
@@ -382,7 +382,7 @@ class Automation:
             if event.meta.dry_run:
                 return replies.planned_notice(event)
             if event.outcome:
-                await self._callbacks.report(event, event.outcome)
+                await self.callbacks.report(event, event.outcome)
             return replies.acknowledged(event.kind)
         if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
             self.schedules.record(event.function, str(event.metadata["schedule"]))

@@ -182,15 +182,6 @@ class StackBusy(PlatformError):
     retry_after = 5.0
 
 
-class OutcomeRefused(PlatformError):
-    """A callback's receiver did not accept an outcome, although it accepts others."""
-
-    fault = Fault.DEPENDENCY
-    status = 409  # The Broker retries it, and it does not count against the control plane's availability.
-    error_type = "conflict"
-    retry_after = 5.0
-
-
 class ReplicaOutdated(PlatformError):
     """A replica of an earlier release is running, and would drop or misread the event's settings."""
 
@@ -231,6 +222,22 @@ class DependencyUnavailable(PlatformError):
     status = 503
     error_type = "system_error"
     retry_after = 5.0
+
+
+class CallbackFailed(DependencyUnavailable):
+    """A callback's receiver did not accept an outcome, and may be unavailable."""
+
+    def __init__(self, message: str, *, should_dead_letter: bool = False) -> None:
+        """`should_dead_letter` says that a Trigger's dispatcher, which all tenants share, should move on."""
+        super().__init__(message)
+        self.should_dead_letter = should_dead_letter
+
+
+class OutcomeRefused(CallbackFailed):
+    """A callback's receiver did not accept an outcome, although it accepts others."""
+
+    status = 409  # The Broker retries it, and it does not count against the control plane's availability.
+    error_type = "conflict"
 
 
 class DeployFailed(PlatformError):

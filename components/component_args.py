@@ -415,6 +415,7 @@ def _amqp_program(
         "namespace": namespace,
         "namespace_name": args.namespace,
         "environment": args.environment,
+        "defaults": args.defaults,
         "image": args.service_image,
         "priority_class": args.priority_class,
         "wait_for_ready": args.installation.wait_for_ready,

@@ -2,3 +2,6 @@
 
 VERSION = "0.5.0"
 """The only definition of the version number."""
+
+DEFAULTS_VARIABLE = "RELEASE_DEFAULTS"
+"""Tells the platform's programs which release the stack key `defaults` selects."""

@@ -163,7 +163,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     )
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
-    rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
+    outcome_sink_url = settings.dead_letters_url if deps.settings.triggers else ""
+    rejected_events = clients.add(RejectedEvents(settings.refused_events_url, outcome_sink_url))
     deliveries = clients.add(
         DeliveryEndpoint(service, event_authenticator, rejected_events, automation.lookups, deps.settings)
     )
@@ -263,6 +264,7 @@ def _create_user_endpoints(
         service,
         live_status=live_status,
         backlogs=automation.backlogs,
+        callbacks=automation.callbacks,
         health_monitor=automation.health_monitor,
         renewals=deps.renewals,
         task_failures=automation.task_failures,

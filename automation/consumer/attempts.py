@@ -15,7 +15,7 @@ from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId
-from automation.events.outcome_events import SUCCESS
+from automation.events.outcome_events import SUCCESS, mark_discarded
 from automation.invocations import routing_decisions
 
 _UNSENDABLE: Final = 400
@@ -38,7 +38,7 @@ class Attempts:
         self.subscriptions = Subscriptions(replica.system)
 
     async def post(self, message: AmqpMessage, destination: Destination) -> HttpResponse:
-        """Deliver an event, and return once the events that result from it are published."""
+        """Deliver an event, and return once the events that result from its success are published."""
         if destination.route == WEBHOOK:  # Flux reads the type from a header, and filters by the body.
             message = messages.to_binary_mode(message)
         headers, can_publish = messages.request_headers(message), bool(self._config.reply_exchange)
@@ -49,7 +49,6 @@ class Attempts:
             return response
         response = await self._request(destination, headers, message.body)
         function = destination.function
-        # Like a Trigger's dispatcher, it publishes a function's `response.error` for a permanent failure.
         if not (response.is_success or (function and not is_retryable_status(response.status))):
             return response
         if function and (self._config.checks_responses or function.stage):
@@ -59,13 +58,25 @@ class Attempts:
                 return HttpResponse(error.status, {}, error.message.encode())
         if function and SUCCESS in self._config.routes.service_types:
             response = add_outcome(function, headers, message.body, response, self._replica.system.now())
-        reply = messages.reply_message(response.headers, response.body, self._replica.system.now())
-        if can_publish and reply:
+        if response.is_success:
+            await self._publish_reply(response.headers, response.body)
+        return response
+
+    async def report_rejection(
+        self, destination: Destination, response: HttpResponse, is_discarded: bool
+    ) -> None:
+        """Publish a function's `response.error` for a permanent failure, as a Trigger's dispatcher does."""
+        status, headers, body = response
+        if destination.function and not is_retryable_status(status):
+            await self._publish_reply(*(mark_discarded(headers, body) if is_discarded else (headers, body)))
+
+    async def _publish_reply(self, headers: Mapping[str, str], body: bytes) -> None:
+        reply = messages.reply_message(headers, body, self._replica.system.now())
+        if self._config.reply_exchange and reply:
             if await self._is_unsubscribed(reply):
                 self._replica.metrics.count_dropped()
             else:
                 await self._outbox.publish_reply(reply)
-        return response
 
     async def _is_unsubscribed(self, reply: AmqpMessage) -> bool:
         """Return whether a reply is known to have no receiver, as is usual."""

@@ -33,6 +33,9 @@ class DeliveryMetrics(Protocol):
     def count_dropped(self, events: int = 1) -> None:
         """Count events that have no receiver."""
 
+    def count_discard(self) -> None:
+        """Count an event whose tenant is above its share of the dead-letter queue."""
+
     def count_retry(self, receiver: str) -> None:
         """Count a failed delivery that will be retried."""
 

@@ -49,7 +49,7 @@ class Target(NamedTuple):
 
 
 class _Retry(NamedTuple):
-    count: int
+    used: int
     """The retries that the event has then used up."""
     step: int
     """The step of the backoff."""
@@ -131,7 +131,7 @@ class Deliveries:
             if target.attempts == 1:
                 response = forbid_retries(response)
             if retry := self._plan_retry(target, response, progress, slot):
-                copy = self.copy(message, target, progress._replace(retries=retry.count))
+                copy = self.copy(message, target, progress._replace(retries=retry.used))
                 delay = self._config.backoff_seconds(retry.step)
                 hold_seconds = delay if retry.holds_slot else 0.0
                 jittered = backoff.add_jitter(delay, self._replica.system)
@@ -149,13 +149,15 @@ class Deliveries:
                 self.slots.release(slot)
 
     async def dead_letter(self, message: AmqpMessage, target: Target, response: HttpResponse) -> None:
-        """Store an event as a dead letter, now or once the dead-letter queue has room. Raises OSError."""
+        """Report an event's failure, and keep the event within its tenant's share. Raises OSError."""
         destination = target.destination
         progress = messages.read_progress(message, self._replica.system.time())
-        if not await self.outbox.store_dead_letter(message, destination, response, retries=progress.retries):
+        reply = partial(self.attempts.report_rejection, destination, response)
+        if not await self.outbox.store_dead_letter(
+            message, destination, response, retries=progress.retries, reply=reply
+        ):
             for key in (target.subscriber.key, self._replica.queues.internal):
                 self._replica.backlogs.pause_senders(key)
-            await self.outbox.hold_for_dead_letter_queue(self.copy(message, target))
         self._count(destination, DEAD_LETTERED, progress)
 
     def _plan_retry(

@@ -7,6 +7,7 @@ queue. If the consumer fails before that, RabbitMQ redelivers it.
 import asyncio
 import contextlib
 import logging
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
@@ -115,7 +116,9 @@ class Dispatcher:
             await queues.declare(connection, queue)
         self._counted_queues = [queues.internal, *shared[:1]]
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
-        await self._consume_notices(connection)
+        await self._subscribe(connection, queues.notices, self._on_backlogs)
+        if self._replica.shares.is_enforced:
+            await self._subscribe(connection, queues.shares, self._replica.shares.read_announcement)
         for queue in (
             queues.leader,
             queues.internal,
@@ -140,17 +143,22 @@ class Dispatcher:
             await connection.close()
         return True
 
-    async def _consume_notices(self, connection: AmqpConnection) -> None:
-        exchange = self._queues.notices
+    async def _subscribe(
+        self, connection: AmqpConnection, exchange: str, read: Callable[[bytes], None]
+    ) -> None:
+        def on_notice(tag: int, message: AmqpMessage) -> None:
+            connection.acknowledge(tag)
+            read(message.body)
+
         queue = f"{exchange}-{self._replica.system.uuid()}"
-        # Each notice describes all backlogs, so only the newest one matters.
+        # Each notice is complete, so only the newest one matters.
         arguments: dict[str, Any] = {"x-queue-type": "classic", "x-max-length": 1}
         await connection.call(
             commands.Exchange.Declare(exchange=exchange, exchange_type="fanout", durable=True)
         )
         await connection.call(commands.Queue.Declare(queue=queue, exclusive=True, arguments=arguments))
         await connection.call(commands.Queue.Bind(queue=queue, exchange=exchange))
-        await connection.consume(queue, 1, partial(self._on_notice, connection))
+        await connection.consume(queue, 1, on_notice)
 
     async def _watch_until_stopped(self, connection: AmqpConnection) -> None:
         """Raises ConnectionError when the connection is closed."""
@@ -190,10 +198,9 @@ class Dispatcher:
             self._progress = self._tasks.finished, now
         self.stalled_seconds = now - self._progress[1]
 
-    def _on_notice(self, connection: AmqpConnection, tag: int, message: AmqpMessage) -> None:
-        connection.acknowledge(tag)
+    def _on_backlogs(self, body: bytes) -> None:
         if not self._intake.is_leader():
-            self._replica.backlogs.replace(decode_backlogs(message.body))
+            self._replica.backlogs.replace(decode_backlogs(body))
             self._readers.wake()
 
     def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: AmqpMessage) -> None:

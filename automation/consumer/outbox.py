@@ -3,10 +3,11 @@
 Each full queue has a successor. A backlog overflows into the dead-letter queue. If that is full too, the
 event is rejected in the events queue, where RabbitMQ keeps it until there is room, and where it takes the
 room of senders. If the events queue is full, the internal queue takes the event, and that has no limit.
+
+`automation.dead_letters.shares` can end this chain for a tenant that has too many dead letters.
 """
 
 import asyncio
-import datetime
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -22,6 +23,7 @@ from automation.consumer.routes import FUNCTION, Destination
 from automation.dead_letters.causes import REJECTED
 from automation.dead_letters.model import ROUTE_HEADER, failure_attributes, to_stored_message, with_failure
 from automation.dead_letters.outcomes import build_outcome
+from automation.dead_letters.views import DeadLetterInfo, describe
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_event import parse_http_event
@@ -90,9 +92,42 @@ class Outbox:
             logger.warning("discarded a reply that RabbitMQ cannot store: %s", error)
 
     async def store_dead_letter(
-        self, message: AmqpMessage, destination: Destination, response: HttpResponse, *, retries: int
+        self,
+        message: AmqpMessage,
+        destination: Destination,
+        response: HttpResponse,
+        *,
+        retries: int,
+        reply: Callable[[bool], Awaitable[None]],
     ) -> bool:
-        """Store and report a failed delivery. Return False if the dead-letter queue refuses it."""
+        """Report a failed delivery, and store or discard its event. Return False if it has to wait for room.
+
+        `reply` publishes the receiver's own report, given whether the event is discarded.
+        """
+        replica, tenant = self._replica, destination.outcome_tenant
+        stored = await self._build_dead_letter(message, destination, response, retries)
+        parsed_bytes = len(stored.body) if messages.is_structured_message(stored) else 0
+        info = await self.parse(
+            parsed_bytes, partial(describe, most_replays=replica.config.most_replays), stored
+        )
+        is_refused = info.is_overflow and tenant is not None and replica.outcomes.is_refused(tenant)
+        is_discarded = replica.shares.should_discard(info, is_tenant_refused=is_refused)
+        await reply(is_discarded)
+        if destination.route == FUNCTION and replica.config.reply_exchange:
+            await self._publish_outcome(stored, is_discarded=is_discarded)
+        if is_discarded:
+            replica.metrics.count_discard()
+            return True
+        copy = messages.copy_for_route(message, destination.route, replica.system.time())
+        store = partial(self._store_or_hold, stored, info, copy)
+        # After an error, overflow may get a slot instead. A failure must not be reported again.
+        is_stored = await (store() if info.is_overflow else self.persist(store))
+        replica.shares.add(info)
+        return is_stored
+
+    async def _build_dead_letter(
+        self, message: AmqpMessage, destination: Destination, response: HttpResponse, retries: int
+    ) -> AmqpMessage:
         config, now = self._replica.config, self._replica.system.now()
         headers = [*messages.request_headers(message).items()]
         try:
@@ -114,23 +149,33 @@ class Outbox:
             )
             stored = to_stored_message(failed, retries=retries, most_replays=config.most_replays, now=now)
             stored = replace(stored, headers={**stored.headers, ROUTE_HEADER: destination.route})
-        try:
-            await self._replica.publisher.publish(stored, config.dead_letter_exchange, mandatory=True)
-        except (QueueFull, ValueError):
-            return False
-        if destination.route == FUNCTION and config.reply_exchange:
-            await self._publish_outcome(stored, now)
-        return True
+        return stored
 
-    async def _publish_outcome(self, dead_letter: AmqpMessage, now: datetime.datetime) -> None:
-        config = self._replica.config
+    async def _store_or_hold(self, stored: AmqpMessage, info: DeadLetterInfo, copy: AmqpMessage) -> bool:
+        replica = self._replica
+        try:
+            await replica.publisher.publish(stored, replica.config.dead_letter_exchange, mandatory=True)
+        except QueueFull:
+            replica.shares.record_full_queue(info)
+            await self._hold(stored)  # Without its failure, it would be taken for overflow and run again.
+        except ValueError:
+            await self._hold(copy)
+        else:
+            return True
+        return False
+
+    async def _publish_outcome(self, dead_letter: AmqpMessage, *, is_discarded: bool) -> None:
+        config, now = self._replica.config, self._replica.system.now()
         build = partial(
-            build_outcome, most_replays=config.most_replays, has_automatic_replay=config.has_automatic_replay
+            build_outcome,
+            most_replays=config.most_replays,
+            has_automatic_replay=config.has_automatic_replay,
+            is_discarded=is_discarded,
         )
         if outcome := await self.parse(len(dead_letter.body), build, dead_letter, now):
             await self.publish_reply(messages.outcome_message(outcome, now))
 
-    async def hold_for_dead_letter_queue(self, copy: AmqpMessage) -> None:
+    async def _hold(self, copy: AmqpMessage) -> None:
         """Publish a failed event once more, so that it is rejected in the events queue.
 
         RabbitMQ would keep it in any queue. But a backlog queue is deleted once it seems empty.

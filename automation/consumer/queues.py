@@ -15,6 +15,7 @@ from components.manifests.rabbitmq_topology import (
     backlog_queue,
     internal_queue,
     retry_queue,
+    shares_exchange,
 )
 
 _RETRY_QUEUES: Final = 6
@@ -37,6 +38,8 @@ class Queues:
         """Like those, for events that hold no slot while they wait. It therefore needs a limit."""
         self.notices = events_queue + REPLICAS_INFIX
         """The exchange on which the leader describes the backlogs to all replicas."""
+        self.shares = shares_exchange(events_queue)
+        """The exchange on which the dead-letter service announces its counts to all replicas."""
         prefix = events_queue + BACKLOG_INFIX
         serial_queues = max(1, shared_backlogs // _SHARED_BACKLOGS_PER_SERIAL_QUEUE)
         self._serials = [f"{prefix}serial-{number}" for number in range(serial_queues)]

@@ -7,6 +7,7 @@ from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.outcome_retries import OutcomeRetries
 from automation.consumer.queues import Queues
+from automation.dead_letters.shares import DeadLetterShares
 from components.manifests.amqp_variables import Server
 from kn_common.system import REAL, System
 
@@ -30,6 +31,7 @@ class Replica:
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
         """For reading and managing backlog queues."""
         self.backlogs = Backlogs(system)
+        self.shares = DeadLetterShares(config.defaults, system)
         self.outcomes = OutcomeRetries(config, self.backlogs, system)
 
     async def close(self) -> None:

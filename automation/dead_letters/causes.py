@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from automation.events.refused_outcomes import find_refusal
 from components.manifests.broker import RETRIES
 
 RETRIES_EXHAUSTED: Final = "retry_exhausted"
@@ -147,6 +148,8 @@ def _cause_in_response(encoded: str) -> str:
 
 
 def _find_cause(response: bytes) -> str:
+    if refusal := find_refusal(response):
+        return REFUSED if refusal.status else DEPENDENCY
     match = _ERROR.search(response)
     return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""
 

@@ -1,4 +1,4 @@
-"""Counts the dead letters of each function, for its status and its alerts.
+"""Counts the dead letters of each function, for its status, its alerts and its tenant's share.
 
 A count reads and locks both queues, so it is repeated only if their depths have changed or it is old.
 """
@@ -6,11 +6,13 @@ A count reads and locks both queues, so it is repeated only if their depths have
 import asyncio
 import contextlib
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from automation.dead_letters.manager import ReplayPolicy
+from automation.dead_letters.shares import DeadLetterShares, QueueUsage, find_tenant
 from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore, QueueInUse, QueueSessions, Visit
 from automation.dead_letters.views import describe
 from automation.errors import PlatformError
@@ -20,7 +22,10 @@ from kn_common.system import REAL, System
 _MAX_AGE_SECONDS: Final = 300.0
 _LARGE_DEPTH: Final = 1000
 _LARGE_MIN_AGE_SECONDS: Final = 60.0
+_MIN_AGE_SECONDS_PER_LETTER: Final = 0.005
 """Large queues take seconds to read, which replays need more urgently."""
+_FAST_GROWTH: Final = 0.05
+"""A queue that has grown by this part of its limit is counted at once, before it can fill up."""
 _WAIT_SECONDS: Final = 1.5
 
 
@@ -28,45 +33,73 @@ class DeadLetterCounts:
     """Use it from one event loop only."""
 
     def __init__(
-        self, store: DeadLetterStore, sessions: QueueSessions, policy: ReplayPolicy, system: System = REAL
+        self,
+        store: DeadLetterStore,
+        sessions: QueueSessions,
+        policy: ReplayPolicy,
+        shares: DeadLetterShares,
+        max_length: int,
+        system: System = REAL,
     ) -> None:
         self._store = store
         self._sessions = sessions
         self._policy = policy
+        self._shares = shares
+        self._max_length = max_length
         self._system = system
         self._counts: Mapping[str, int] | None = None
+        self._by_tenant: Mapping[str, Mapping[str, int]] = {}
+        """The counts of each tenant's functions. Unlike the others, they include overflow."""
         self._depth = 0
         self._counted_at = -math.inf
         self._refresh: asyncio.Task[None] | None = None
 
-    async def read(self) -> Mapping[str, int]:
-        """Return the counts by full name, or the previous ones if the queues are busy. Raises QueueInUse."""
+    async def read(self) -> dict[str, Any]:
+        """Return the counts as JSON, or the previous ones if the queues are busy. Raises QueueInUse."""
         if self._refresh is None or self._refresh.done():
             self._refresh = asyncio.create_task(self._count_if_changed())
         await asyncio.wait([self._refresh], timeout=_WAIT_SECONDS)
         if self._counts is None:
             raise QueueInUse("the dead letters have not been counted yet; retry later")
-        return self._counts
+        above_share = {
+            tenant: counts
+            for tenant, counts in self._by_tenant.items()
+            if any(usage.is_above_share(tenant) for usage in self._shares.usage.values())
+        }
+        return {"functions": self._counts, "above_share": above_share, "discards": self._shares.is_enforced}
 
     async def _count_if_changed(self) -> None:
         with contextlib.suppress(PlatformError):  # Readiness reports an unavailable store.
-            depth = await self._store.depth() + await self._store.poison_depth()
+            depths = {
+                DeadLetterQueue.WAITING: await self._store.depth(),
+                DeadLetterQueue.POISON: await self._store.poison_depth(),
+            }
+            depth = sum(depths.values())
             age = self._system.monotonic() - self._counted_at
-            min_age = _LARGE_MIN_AGE_SECONDS if max(depth, self._depth) > _LARGE_DEPTH else 0
-            if age >= (_MAX_AGE_SECONDS if depth == self._depth else min_age):
-                await self._count()
+            large_min_age = max(_LARGE_MIN_AGE_SECONDS, _MIN_AGE_SECONDS_PER_LETTER * self._depth)
+            min_age = large_min_age if max(depth, self._depth) > _LARGE_DEPTH else 0
+            has_grown = depth - self._depth > _FAST_GROWTH * self._max_length
+            if has_grown or age >= (_MAX_AGE_SECONDS if depth == self._depth else min_age):
+                await self._count(depths)
 
-    async def _count(self) -> None:
-        counts, policy = Counter[str](), self._policy
+    async def _count(self, depths: Mapping[DeadLetterQueue, int]) -> None:
+        counts, by_tenant, policy = Counter[str](), defaultdict[str, Counter[str]](Counter), self._policy
+        usage = {queue: QueueUsage(self._max_length) for queue in DeadLetterQueue}
 
-        def count(message: AmqpMessage) -> Visit:
+        def count(queue: DeadLetterQueue, message: AmqpMessage) -> Visit:
             stored = describe(message, most_replays=policy.most_replays, has_consumer=policy.has_consumer)
-            counts[str(stored.function) if stored.function and not stored.is_overflow else ""] += 1
+            usage[queue].add(stored)
+            tenant_counts = by_tenant[find_tenant(stored)]
+            if name := stored.listed_under:
+                tenant_counts[name] += 1
+                counts[name] += not stored.is_overflow
             return Visit.PASS
 
         for queue in DeadLetterQueue:
             async with self._sessions.open(queue) as session:
-                await session.scan(count)
-        self._depth, self._counted_at = counts.total(), self._system.monotonic()
-        del counts[""]
-        self._counts = counts
+                _, is_complete = await session.scan(partial(count, queue))
+            if not is_complete:
+                usage[queue].extrapolate(depths[queue])
+        self._depth = sum(each.lengths.total() for each in usage.values())
+        self._counts, self._by_tenant, self._counted_at = +counts, by_tenant, self._system.monotonic()
+        self._shares.update(usage, self._system.time())

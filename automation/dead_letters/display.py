@@ -34,6 +34,9 @@ Json = Mapping[str, Any]
 
 def describe_cause(letter: Json) -> str:
     """Return the description of a dead letter's cause. A stopped loop has that of an invalid event."""
+    if refusal := letter.get("refused_outcome"):
+        response = f"responded with {refusal['status']}" if refusal["status"] else "was not reached"
+        return f"The callback's receiver {response}"
     return "A loop of events was stopped" if letter.get("stopped_loop_at") else WORDS.get(letter["cause"], "")
 
 
@@ -41,7 +44,7 @@ def function_of(letter: Json) -> str:
     """Return the function that a dead letter's event targets or concerns, or an empty string."""
     if call := letter.get("call"):
         return str(call["function"])
-    if name := letter.get("stopped_loop_at"):
+    if name := letter.get("stopped_loop_at") or (letter.get("refused_outcome") or {}).get("function"):
         return str(name)
     event_type, subject = letter["type"] or "", letter["subject"] or ""
     return subject if texts.short_event_type(event_type) != event_type and subject.count("/") == 1 else ""

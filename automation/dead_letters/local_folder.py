@@ -66,6 +66,9 @@ class FolderDeadLetterStore:
     async def publish(self, event: AmqpMessage) -> None:
         """See DeadLetterStore. The local Broker publishes the outcomes of its dead letters itself."""
 
+    async def announce_shares(self, body: bytes) -> None:
+        """See DeadLetterStore. The local platform has no consumers."""
+
     async def depth(self) -> int:
         return len(read_dead_letters(self._settings, DeadLetterQueue.WAITING))
 

@@ -21,7 +21,7 @@ from automation.events.http_binding import is_structured
 from automation.events.http_event import HttpEvent
 from automation.events.json_members import read_members
 from automation.events.model import FunctionId, ResponseEvent
-from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper
+from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper, mark_discarded
 from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function_defaults import RETRIES
 
@@ -31,33 +31,50 @@ _CODE_BY_CAUSE: Final = {
     causes.TIMEOUT: "TIMEOUT_ERROR",
     causes.DEPENDENCY: "TRANSIENT_ERROR",
 }
+_DISCARDED: Final = "the event was not kept, because its tenant has too many dead letters"
+"""A scheduler's callback has no field for this."""
 _MESSAGE: Final = re.compile(r'"(?:message|error)": ?"((?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})+)')
 """A dead letter has only the start of a response, so the string may lack its end."""
 
 
 def build_outcome(
-    dead_letter: AmqpMessage, now: datetime.datetime, *, most_replays: int, has_automatic_replay: bool
+    dead_letter: AmqpMessage,
+    now: datetime.datetime,
+    *,
+    most_replays: int,
+    has_automatic_replay: bool,
+    is_discarded: bool = False,
+    repeats_reply: bool = False,
 ) -> ResponseEvent | None:
-    """Return the event to publish, or None if no invocation has failed or its function has reported that."""
+    """Return the event to publish, or None if no invocation has failed or its function has reported that.
+
+    `repeats_reply` says that the function's own report is lost, or cannot be marked as discarded any more.
+    """
     info = describe(dead_letter, most_replays=most_replays)
     function, is_retryable = _find_receiver(info), info.reason != causes.REJECTED
     response = decode_error_data(info.attributes.get("knativeerrordata", "")) or ""
-    is_reported = not is_retryable and is_from_wrapper(response)
-    if function is None or info.is_overflow or is_reported:
+    is_reported = not is_retryable and is_from_wrapper(response) and not repeats_reply
+    if function is None or (info.is_overflow and not is_discarded) or is_reported:
         return None
     status = info.attributes.get("knativeerrorcode", "unknown")
     match = _MESSAGE.search(response)
+    detail = response if info.is_overflow else causes.describe_status(status)
+    message = json.loads(f'"{match[1]}"') if match else detail
     error = {
         "code": "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(info.cause, "SYSTEM_ERROR"),
-        "message": json.loads(f'"{match[1]}"') if match else causes.describe_status(status),
+        "message": f"{message}; {_DISCARDED}" if is_discarded else message,
         "retryable": is_retryable,
     }
-    will_replay = has_automatic_replay and info.category == TRANSIENT
+    will_replay = has_automatic_replay and info.category == TRANSIENT and not is_discarded
     # A scheduler takes the first result for the final one.
     context = {} if will_replay else _read_context(dead_letter)
     ids = InvocationIds.read(function, info.attributes)
     # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
-    return build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
+    outcome = build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
+    if not is_discarded:
+        return outcome
+    headers, body = mark_discarded(outcome.headers, outcome.body)
+    return ResponseEvent(status=outcome.status, headers=headers, body=body)
 
 
 def build_local_outcome(

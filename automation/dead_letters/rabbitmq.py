@@ -56,6 +56,7 @@ from automation.dead_letters.stores import (
 from automation.events.amqp_message import AmqpMessage
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from components.manifests.amqp_variables import QueueVariables, Server
+from components.manifests.rabbitmq_topology import shares_exchange
 
 LOCK_SUFFIX: Final = ".desk"
 """Suffix that is appended to the exchange name to form the name of the lock."""
@@ -63,6 +64,8 @@ LOCK_SECONDS: Final = 8.0
 """Maximum wait for the lock."""
 SCAN_TIMEOUT_SECONDS: Final = 15.0
 """Timeout for scanning a queue. It is enough for tens of thousands of dead letters."""
+BACKGROUND_SCAN_SECONDS: Final = 90.0
+"""The same if no client waits. Counts and replays must get past one tenant's dead letters on a slow node."""
 IDLE_TIMEOUT_SECONDS: Final = 2.0
 """Time to wait for the next message before assuming that no more will arrive."""
 _MAX_PREFETCH: Final = 65_535
@@ -100,6 +103,18 @@ class RabbitmqDeadLetterStore:
             await self._connection.publish(
                 to_pika_message(event), exchange, event.routing_key, mandatory=True
             )
+
+    async def announce_shares(self, body: bytes) -> None:
+        if not self._settings.internal_queue:
+            return
+        async with (
+            self._translate_errors(),
+            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
+            await self._connection.channel() as channel,
+        ):
+            with suppress(ChannelNotFoundEntity):  # The first consumer that needs the exchange creates it.
+                exchange = await channel.get_exchange(shares_exchange(self._settings.target_queue))
+                await exchange.publish(aio_pika.Message(body), "", mandatory=False)
 
     async def depth(self) -> int:
         return await self._message_count(self._settings.queue)
@@ -187,8 +202,9 @@ def _require_publishable(message: AmqpMessage) -> None:
 class RabbitmqSessions:
     """See QueueSessions."""
 
-    def __init__(self, settings: RabbitmqSettings) -> None:
+    def __init__(self, settings: RabbitmqSettings, scan_seconds: float = SCAN_TIMEOUT_SECONDS) -> None:
         self._settings = settings
+        self._scan_seconds = scan_seconds
         amqp_decoding.install()
 
     @asynccontextmanager
@@ -200,7 +216,7 @@ class RabbitmqSessions:
             raise DeadLetterStoreUnavailable("RabbitMQ is unreachable") from error
         try:
             await self._lock(connection)
-            session = RabbitmqSession(connection, self._settings, queue)
+            session = RabbitmqSession(connection, self._settings, queue, self._scan_seconds)
             yield session
             await session.requeue_remaining()
         except AMQP_ERRORS as error:
@@ -230,7 +246,10 @@ class RabbitmqSessions:
 class RabbitmqSession:
     """See QueueSession."""
 
-    def __init__(self, connection: AbstractConnection, settings: RabbitmqSettings, queue: str) -> None:
+    def __init__(
+        self, connection: AbstractConnection, settings: RabbitmqSettings, queue: str, scan_seconds: float
+    ) -> None:
+        self._scan_seconds = scan_seconds
         self._connection = connection
         self._settings = settings
         self._queue = queue
@@ -249,7 +268,7 @@ class RabbitmqSession:
         channel = await self._channel()  # aio-pika's own messages reject properties that RabbitMQ allows.
         consumer = await channel.basic_consume(self._queue, queue_scan.on_message)
         self._consumer_tag = consumer.consumer_tag or ""
-        await queue_scan.wait()
+        await queue_scan.wait(self._scan_seconds)
         self._unacknowledged = queue_scan.delivery_tags
         for deleted in queue_scan.deleted_tags:
             await self._acknowledge(deleted)
@@ -355,10 +374,10 @@ class _QueueScan:
         if decision is Visit.STOP or self._remaining <= 0:
             self._done.set()
 
-    async def wait(self) -> None:
+    async def wait(self, seconds: float) -> None:
         """Return when all expected messages were read, the visitor stops, or the timeout expires."""
         try:
-            async with asyncio.timeout(SCAN_TIMEOUT_SECONDS):
+            async with asyncio.timeout(seconds):
                 while not self._done.is_set():
                     self._received.clear()
                     async with asyncio.timeout(IDLE_TIMEOUT_SECONDS):

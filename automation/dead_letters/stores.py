@@ -42,6 +42,9 @@ class DeadLetterStore(Protocol):
     async def publish(self, event: AmqpMessage) -> None:
         """Publish an event to the replay target. Raises DependencyUnavailable."""
 
+    async def announce_shares(self, body: bytes) -> None:
+        """Tell the consumers, if there are any, what each tenant holds. Raises DependencyUnavailable."""
+
     async def depth(self) -> int:
         """Return the number of waiting dead letters. Raises DeadLetterStoreUnavailable."""
 

@@ -22,12 +22,14 @@ from automation.dead_letters.model import (
     ROUTE_HEADER,
     replay_count,
 )
+from automation.errors import OutcomeRefused
 from automation.events.amqp_message import AmqpMessage, with_knative_binding
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.http_event import structured_attributes
 from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
+from automation.events.refused_outcomes import RefusedOutcome, find_refusal
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
 from components.manifests.function import START_EVENT, start_source
 
@@ -54,6 +56,7 @@ Otherwise a replayed function response would dead-letter the event in it again.
 """
 _PERMANENT_REASONS: Final = frozenset((REJECTED, "validation_error"))
 _STOPPED_LOOP: Final = re.compile(r'"error": ?"([\w.-]+/[\w.-]+)[^"]* was not invoked: ', re.ASCII)
+_OUTCOME_PREFIX: Final = f"{TYPE_PREFIX}response."
 _MAX_BODY_BYTES: Final = 64 * 1024
 _ROUTING_HEADERS: Final = ("CC", "BCC")
 """RabbitMQ would treat these as further routing keys."""
@@ -139,6 +142,31 @@ class DeadLetterInfo:
         match = _STOPPED_LOOP.search(decode_error_data(self.attributes.get("knativeerrordata", "")) or "")
         return match[1] if match and not self.function else ""
 
+    @property
+    def refused_outcome(self) -> RefusedOutcome | None:
+        """The failed callback, if this is a function's outcome. A tenant cannot name another's function."""
+        if not self.routing_key.startswith(_OUTCOME_PREFIX):
+            return None
+        refusal = find_refusal(
+            (decode_error_data(self.attributes.get("knativeerrordata", "")) or "").encode()
+        )
+        if refusal and refusal.function.partition("/")[0] != self.owner:
+            return refusal._replace(function="")
+        return refusal
+
+    @property
+    def is_waiting_outcome(self) -> bool:
+        """Whether this is an outcome that no working receiver has refused."""
+        status = self.attributes.get("knativeerrorcode")
+        is_refused = self.reason == REJECTED or status == str(OutcomeRefused.status)
+        return self.routing_key.startswith(_OUTCOME_PREFIX) and not is_refused
+
+    @property
+    def listed_under(self) -> str:
+        """The full name of the function whose invocation or outcome this is, or an empty string."""
+        refusal = self.refused_outcome
+        return refusal.function if refusal else str(self.function or "")
+
     def age_seconds(self, now: datetime.datetime) -> float:
         """Return the seconds since it was stored, or 0 if that time is unknown."""
         return max(0.0, (now - self.kept_at).total_seconds()) if self.kept_at else 0.0
@@ -154,6 +182,7 @@ class DeadLetterInfo:
             "third_party_id": self.third_party or None,
             "call": self.call,
             **({"stopped_loop_at": name} if (name := self.stopped_loop_at) else {}),
+            **({"refused_outcome": refusal._asdict()} if (refusal := self.refused_outcome) else {}),
             "reason": self.reason,
             "cause": self.cause,
             "category": self.category,

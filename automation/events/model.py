@@ -517,6 +517,8 @@ class Outcome:
     code: str
     error: str
     will_replay: bool
+    is_event_discarded: bool = False
+    """Whether the failed event has no dead letter, because its tenant is above its share."""
     context_id: str
     """Scheduler context of the run. Empty if the scheduler does not wait for it."""
     entries: JsonText

@@ -23,7 +23,10 @@ TIMEOUT: Final = f"{TYPE_PREFIX}response.timeout"
 FAILURE_TYPES: Final = (ERROR, TIMEOUT)
 WILL_REPLAY: Final = "willreplay"
 """Extension attribute of the event for a dead letter. It repeats the data's `willReplay` for filters."""
+EVENT_DISCARDED_HEADER: Final = "ce-eventdiscarded"
+"""Marks the failure of an event that has no dead letter, because its tenant is above its share."""
 
+_DATA_START: Final = '{"functionName":'
 _INHERITED_ATTRIBUTES: Final = (*TRACE, "hops", "lambdachain")
 
 
@@ -87,6 +90,13 @@ def build_failure(
     return build_response(ids, status, {**data, "error": error, "willReplay": will_replay}, now)
 
 
+def mark_discarded(headers: Mapping[str, str], body: bytes) -> tuple[dict[str, str], bytes]:
+    """Return a failure's response event with the attribute and the field for a discarded event."""
+    if body.startswith(_DATA_START.encode()) and body.endswith(b"}"):
+        body = body[:-1] + b',"eventDiscarded":true}'
+    return {**headers, EVENT_DISCARDED_HEADER: "true"}, body
+
+
 def is_from_wrapper(body: str) -> bool:
     """Return whether a response is a runtime wrapper's event. Only the start of its body may be stored."""
-    return body.startswith('{"functionName":')
+    return body.startswith(_DATA_START)

@@ -23,6 +23,7 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         code=str(error.get("code") or "RUNTIME_ERROR"),
         error="" if succeeded else str(error.get("message") or "the function failed"),
         will_replay=response.get("willReplay") is True,
+        is_event_discarded=not succeeded and response.get("eventDiscarded") is True,
         context_id=context_id if isinstance(context_id, str) else "",
         entries=to_json_text(entries) if context_id and isinstance(entries, list) else EMPTY_LIST,
     )

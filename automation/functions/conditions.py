@@ -40,6 +40,8 @@ class Reason(enum.StrEnum):
     TRIED = "TrialNotPassed"
     QUESTION = "AnswerNeeded"
     CANARY = "PromotionNeeded"
+    DEAD_LETTER_SHARE = "DeadLetterShareExceeded"
+    """Also applies to an environment."""
     DEAD_LETTERS = "DeadLetters"
     """Also applies to an environment."""
     VULNERABLE = "ImageVulnerable"

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
+from automation.functions.missed_work import DeadLetterReport, share_conditions
 from automation.functions.remedies import trigger_remedies
 from components.manifests import storage_volume
 
@@ -44,6 +45,8 @@ class EnvironmentObservations:
     """The nodes that are not ready, and have pods of functions."""
     broker: str = ""
     """Why the Broker does not accept events."""
+    callback_errors: Sequence[str] = ()
+    """The latest error of each receiver of callbacks that accepts nothing."""
     unready_triggers: Sequence[str] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     stalled_seconds: float = 0.0
@@ -60,6 +63,7 @@ class EnvironmentObservations:
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     volume_shortage: str = ""
     """What is running out on the volume of the in-cluster storage."""
+    dead_letter_report: DeadLetterReport = field(default_factory=DeadLetterReport)
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not replayed automatically."""
@@ -80,6 +84,16 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             remedies=doctor,
         )
         for name, reason in observed.away.items()
+    ]
+    conditions += [
+        Condition(
+            reason=Reason.DEPENDENCY,
+            title="A receiver of callbacks is not accepting outcomes",
+            cause=error,
+            note="Outcomes are retried. Check the server at outcomeCallbackUri or schedulerUri.",
+            remedies=doctor,
+        )
+        for error in observed.callback_errors
     ]
     if observed.broker:
         title, note = (
@@ -144,6 +158,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         conditions += [
             Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
         ]
+    conditions += share_conditions(observed.dead_letter_report)
     for count, title, flag, query in (
         (observed.dead_letters, "in the dead-letter queue", "", ""),
         (observed.poison, "failed too many replays", " --poison", "?place=poison"),

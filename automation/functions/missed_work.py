@@ -2,24 +2,87 @@
 
 import datetime
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final
 
 from automation.functions import texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
 from components import stages
 
+_MAX_NAMED_TENANTS: Final = 5
 
-def dead_letter_conditions(name: str, count: int) -> Iterator[Condition]:
+
+@dataclass(frozen=True)
+class DeadLetterReport:
+    """What the dead-letter service has counted."""
+
+    functions: Mapping[str, int] = field(default_factory=dict)
+    """The numbers of dead letters by the functions' full names."""
+    above_share: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """The same including overflow, for each tenant that is above its share of the queue."""
+    discards: bool = False
+    """Whether the further dead letters of these tenants are discarded."""
+
+    def is_filling_queue(self, name: str) -> bool:
+        """Return whether a function has a part in taking its tenant above its share."""
+        return name in self.above_share.get(_owner_of(name), ())
+
+
+def dead_letter_conditions(name: str, report: DeadLetterReport) -> Iterator[Condition]:
     """Yield a condition if a function has dead letters. It outlasts the revision that caused them."""
-    if count:
-        tenant, stage = stages.split_tenant(name.partition("/")[0])
-        command = f"dlq ls --tenant {tenant}" + (f" --stage {stage}" if stage else "")
+    if count := report.functions.get(name):
         yield Condition(
             reason=Reason.DEAD_LETTERS,
             level=Level.ASKS,
             title=f"{texts.pluralize(count, 'event')} in the dead-letter queue",
             note="Replay or purge dead letters before they expire. The count includes the poison queue.",
-            remedies=(Remedy(label="View dead letters", command=command, page="dead-letters"),),
+            remedies=(_build_view_remedy(name),),
         )
+
+
+def discard_conditions(name: str, report: DeadLetterReport) -> Iterator[Condition]:
+    """Yield a condition if a function's failed events are discarded, whichever function has caused that."""
+    if report.discards and (tenant := _owner_of(name)) in report.above_share:
+        yield Condition(
+            reason=Reason.DEAD_LETTER_SHARE,
+            level=Level.ASKS,
+            title="Failed events are not kept",
+            cause=f"tenant {tenant} is above its share of the dead-letter queue",
+            note="Replay or purge the tenant's dead letters, in all stages and in the poison queue.",
+            remedies=(_build_view_remedy(name),),
+        )
+
+
+def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
+    """Yield an environment's conditions for the tenants that hold the most of a queue with little room."""
+    by_size = sorted(report.above_share.items(), key=lambda item: -sum(item[1].values()))
+    for tenant, counts in by_size[:_MAX_NAMED_TENANTS]:
+        name = max(counts, key=counts.__getitem__, default=tenant)
+        label = stages.format_name(name) if counts else f"Tenant {tenant}"
+        purge = Remedy(label="Purge the tenant's dead letters", command=f"dlq purge {_select_stage(name)}")
+        yield Condition(
+            reason=Reason.DEAD_LETTER_SHARE,
+            level=Level.ASKS if report.discards else Level.FAILED,
+            title=f"{label} is filling the dead-letter queue",
+            cause=f"further failed events of tenant {tenant} are not kept"
+            if report.discards
+            else "fix or pause it and purge its dead letters, or set `defaults: v0.5` to limit each tenant",
+            note="" if report.discards else "A full queue affects the events of all tenants.",
+            remedies=(purge, _build_view_remedy(name)),
+        )
+
+
+def _owner_of(name: str) -> str:
+    return stages.owner_of(name.partition("/")[0])
+
+
+def _build_view_remedy(name: str) -> Remedy:
+    return Remedy(label="View dead letters", command=f"dlq ls {_select_stage(name)}", page="dead-letters")
+
+
+def _select_stage(name: str) -> str:
+    tenant, stage = stages.split_tenant(name.partition("/")[0])
+    return f"--tenant {tenant}" + (f" --stage {stage}" if stage else "")
 
 
 def schedule_conditions(name: str, missed: Mapping[str, datetime.datetime]) -> Iterator[Condition]:

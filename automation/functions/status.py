@@ -19,7 +19,12 @@ from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
 from automation.functions.error_texts import NOT_RUN_PREFIXES
-from automation.functions.missed_work import dead_letter_conditions, schedule_conditions
+from automation.functions.missed_work import (
+    DeadLetterReport,
+    dead_letter_conditions,
+    discard_conditions,
+    schedule_conditions,
+)
 from automation.functions.remedies import (
     build_log_remedy,
     edit_code_remedy,
@@ -65,7 +70,7 @@ class Observed:
     failed_node: str = ""
     """The node whose failure has left the function without a ready instance."""
     backlog: Backlog | None = None
-    dead_letters: int = 0
+    dead_letters: DeadLetterReport = field(default_factory=DeadLetterReport)
     missed_schedules: Mapping[str, datetime.datetime] = field(default_factory=dict)
 
 
@@ -111,6 +116,7 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         schedule_conditions(
             function_name(description), {} if description.get("suspended") else observed.missed_schedules
         ),
+        discard_conditions(function_name(description), observed.dead_letters),
         dead_letter_conditions(function_name(description), observed.dead_letters),
         _risk_conditions(description),
         _progress_conditions(description),

@@ -77,7 +77,7 @@ _LOG: Final = logging.getLogger(__name__)
 class DeadLetterSink(Protocol):
     """Stores events until they are replayed."""
 
-    def store(self, headers: dict[str, str], body: bytes) -> None:
+    def store(self, headers: dict[str, str], body: bytes) -> object:
         """Store a dead letter. Raises DependencyUnavailable, or EventRejected on permanent rejection."""
 
     def close(self) -> None:

@@ -97,11 +97,19 @@ OUTCOMES: Final = ("sent", "failed", "refused")
 """Send outcomes: accepted, failed and will be retried, or permanently rejected."""
 
 
-class EventRejected(Exception):
+class ErrorResponse(Exception):
+    """The sink has responded with an error."""
+
+    def __init__(self, message: str, response_status: int | None = None) -> None:
+        super().__init__(message)
+        self.response_status = response_status
+
+
+class EventRejected(ErrorResponse):
     """The sink rejects this event permanently."""
 
 
-class EventNotAccepted(DependencyUnavailable):
+class EventNotAccepted(ErrorResponse, DependencyUnavailable):
     """The sink has responded with an error that may be temporary."""
 
 
@@ -162,7 +170,7 @@ class OutcomeSink(GuardedSink):
         success_count = self.breaker.success_count
         try:
             await self.sink.send_async(request)
-        except (EventNotAccepted, EventRejected):
+        except ErrorResponse:
             self.breaker.succeeded()
             raise
         except DependencyUnavailable:

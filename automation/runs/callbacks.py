@@ -5,19 +5,22 @@ Broker redelivers it. The scheduler gets only the outcomes that have a `contextI
 """
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
 
 from automation.concurrency import large_payloads
-from automation.errors import InvalidEvent
+from automation.errors import DependencyUnavailable, InvalidEvent, OutcomeRefused, PlatformError
 from automation.events import untrusted_json
 from automation.events.json_text import JsonText, to_json_text
 from automation.events.model import FunctionId, Notice, Outcome
 from automation.events.outbox_events import derive_event_id
+from automation.events.refused_outcomes import RefusedOutcome, describe_refusal
 from automation.functions.state import FunctionState
-from automation.outbox.cloudevents import Message, callback
+from automation.outbox.cloudevents import callback
 from automation.outbox.derived_events import scheduler_callback
-from automation.outbox.sinks import EventRejected, OutcomeSink
+from automation.outbox.sinks import ErrorResponse, EventRejected, OutcomeSink
+from automation.runs.receiver_health import ReceiverHealth
 from automation.runs.redaction import list_masks, redact_error
 from automation.settings import AutomationSettings
 from components import stages
@@ -44,37 +47,53 @@ class OutcomeCallbacks:
         self._get_state = get_state
         self._settings = settings
         self._system = system
+        self._scheduler_health, self._backend_health = ReceiverHealth(system), ReceiverHealth(system)
 
     async def report(self, notice: Notice, outcome: Outcome) -> None:
         """Return once each receiver has accepted an outcome. Raises PlatformError."""
         if not (self._scheduler and outcome.context_id):  # `gather` would create two tasks.
             await self._report_to_backend(notice, outcome)
             return
-        reports = self._report_to_scheduler(outcome), self._report_to_backend(notice, outcome)
+        reports = self._report_to_scheduler(notice, outcome), self._report_to_backend(notice, outcome)
         # An outage of one receiver must not keep the outcome from the other.
         errors = [error for error in await asyncio.gather(*reports, return_exceptions=True) if error]
-        if errors:  # An error that leads to a redelivery takes precedence.
-            raise min(errors, key=lambda error: isinstance(error, InvalidEvent))
+        if errors:  # The error that leads to the most redeliveries takes precedence.
+            raise min(
+                errors, key=lambda error: (isinstance(error, InvalidEvent), isinstance(error, OutcomeRefused))
+            )
+
+    def describe_outages(self) -> list[str]:
+        """Return the latest error of each receiver that has accepted nothing for a while."""
+        healths = self._scheduler_health, self._backend_health
+        return [error for health in healths if (error := health.describe_outage())]
 
     def close(self) -> None:
         """Stop sending reports."""
         for receiver in filter(None, (self._scheduler, self._backend)):
             receiver.sink.close()
 
-    async def _report_to_scheduler(self, outcome: Outcome) -> None:
+    async def _report_to_scheduler(self, notice: Notice, outcome: Outcome) -> None:
         if self._scheduler and (context_id := outcome.context_id):
             fields = scheduler_callback(context_id, outcome.succeeded, outcome.entries, outcome.error)
             rejection = f"the scheduler did not accept the result of {context_id}"
-            await self._send(self._scheduler, callback(fields), rejection)
+            sending = self._scheduler.send_async(callback(fields))
+            await self._observe(sending, self._scheduler, notice, outcome, rejection)
 
     async def _report_to_backend(self, notice: Notice, outcome: Outcome) -> None:
-        meta = notice.meta
-        if not (self._backend and meta.is_from_broker):
+        if not (self._backend and notice.meta.is_from_broker):
             return
-        function = notice.function or await self._find_sender(meta.source, stages.owner_of(outcome.tenant))
+        function = await self._find_function(notice, outcome)
         # A function chooses the source and the data of its events, but not their tenant.
         if function and outcome.tenant not in ("", function.third_party_id):
             return
+        # It includes reading the masks, so that one unreadable record is not taken for an outage.
+        sending = self._send_to_backend(self._backend, notice, outcome, function)
+        await self._observe(sending, self._backend, notice, outcome, "outcomeCallbackUri did not accept it")
+
+    async def _send_to_backend(
+        self, backend: OutcomeSink, notice: Notice, outcome: Outcome, function: FunctionId | None
+    ) -> None:
+        meta = notice.meta
         masks = list_masks(await self._get_state(function), self._settings) if function else None
         result, message = outcome.result, outcome.error
         if masks is None or masks:
@@ -91,16 +110,41 @@ class OutcomeCallbacks:
             "result": result,
             "error": None if outcome.succeeded else {"code": outcome.code, "message": message},
             "willReplay": outcome.will_replay,
+            **({"eventDiscarded": True} if outcome.is_event_discarded else {}),
         }
         message_id = derive_event_id(outcome.tenant, meta.source, meta.id, meta.type)
         request = replace(callback(fields), headers={"webhook-id": message_id})
-        await self._send(self._backend, request, "outcomeCallbackUri did not accept the outcome")
+        await backend.send_async(request)
 
-    async def _send(self, receiver: OutcomeSink, request: Message, rejection: str) -> None:
+    async def _find_function(self, notice: Notice, outcome: Outcome) -> FunctionId | None:
+        return notice.function or await self._find_sender(notice.meta.source, stages.owner_of(outcome.tenant))
+
+    async def _observe(
+        self,
+        sending: Awaitable[None],
+        receiver: OutcomeSink,
+        notice: Notice,
+        outcome: Outcome,
+        rejection: str,
+    ) -> None:
+        """Wait for a callback, and raise the error that tells the Broker how to go on."""
+        health = self._scheduler_health if receiver is self._scheduler else self._backend_health
+        tenant = stages.owner_of(outcome.tenant)
+        key = hash((tenant, notice.meta.source, notice.meta.id))  # A function can make these very long.
         try:
-            await receiver.send_async(request)
-        except EventRejected as error:
-            raise InvalidEvent(f"{rejection}: {error}") from error
+            await sending
+        except (EventRejected, DependencyUnavailable) as error:
+            is_reachable, name = not receiver.breaker.is_open, ""
+            with contextlib.suppress(PlatformError):  # The scheduler's callbacks need no storage.
+                function = await self._find_function(notice, outcome)
+                name = str(function) if function and function.third_party_id == outcome.tenant else ""
+            status = error.response_status if isinstance(error, ErrorResponse) else None
+            detail = f"{rejection}: {error}" if isinstance(error, EventRejected) else str(error)
+            message = describe_refusal(RefusedOutcome(name, status), detail)
+            if isinstance(error, EventRejected):
+                raise InvalidEvent(message) from error
+            raise health.record_failure(tenant, key, status, message, is_reachable=is_reachable) from error
+        health.record_success(tenant, key)
 
 
 def _mask_result(result: JsonText, masks: Collection[str] | None) -> JsonText:

@@ -19,6 +19,7 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import BuildRequest, FunctionEvent, FunctionId, FunctionRollback, ServiceDelete
 from automation.functions.backlog import Backlog
+from automation.functions.missed_work import DeadLetterReport
 from automation.functions.state import FunctionState, Phase
 from automation.ports import Topology
 from automation.settings import AutomationSettings
@@ -81,8 +82,8 @@ class FunctionQueues(Protocol):
     def count(self, queue: str) -> int:
         """Return the number of events that wait in a queue."""
 
-    def count_dead_letters(self) -> Mapping[str, int]:
-        """Return the numbers of dead letters by the functions' full names."""
+    def count_dead_letters(self) -> DeadLetterReport:
+        """Return the numbers of dead letters."""
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """Delete a function's overflow, and the events that wait in its queues."""
@@ -121,17 +122,17 @@ class Backlogs:
         except PlatformError as error:
             return Backlog(events=None, error=error.message)
 
-    async def observe_dead_letters(self) -> Mapping[str, int]:
+    async def observe_dead_letters(self) -> DeadLetterReport:
         """Like `count_dead_letters`, but empty after an error, which the environment's status reports."""
         with contextlib.suppress(TimeoutError, PlatformError):
             async with asyncio.timeout(READ_TIMEOUT_SECONDS):
                 return await self._threads.run(self.count_dead_letters, requester())
-        return {}
+        return DeadLetterReport()
 
-    def count_dead_letters(self) -> Mapping[str, int]:
-        """Return the numbers of dead letters by the functions' full names. Raises PlatformError."""
+    def count_dead_letters(self) -> DeadLetterReport:
+        """Return the numbers of dead letters. Raises PlatformError."""
         queues = self._find_queues()
-        return queues.count_dead_letters() if queues else {}
+        return queues.count_dead_letters() if queues else DeadLetterReport()
 
     async def report(self) -> DeliveryReport | None:
         """Return a recent report, or None if Triggers deliver new events. Raises PlatformError."""

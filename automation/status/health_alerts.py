@@ -19,7 +19,12 @@ from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import FunctionList, Outline
 from automation.functions.conditions import Condition, Level, Reason
 from automation.functions.description import describe
-from automation.functions.missed_work import dead_letter_conditions, schedule_conditions
+from automation.functions.missed_work import (
+    DeadLetterReport,
+    dead_letter_conditions,
+    discard_conditions,
+    schedule_conditions,
+)
 from automation.functions.state import FunctionState
 from automation.functions.status import Observed, status_of
 from automation.outbox import cloudevents
@@ -42,7 +47,9 @@ KEEP_FIRING: Final = datetime.timedelta(minutes=5)
 
 _RECHECK_INTERVAL: Final = datetime.timedelta(hours=1)
 _FAILING, _DEAD_LETTERS, _MISSED = "FunctionFailing", "FunctionHasDeadLetters", "ScheduleMissed"
+_DISCARDING: Final = "FunctionEventsDiscarded"
 _SUMMARIES: Final = {
+    _DISCARDING: ("has failed events that are not kept", "has room for dead letters again"),
     _FAILING: ("is failing", "is no longer failing"),
     _DEAD_LETTERS: ("has dead letters", "has no more dead letters"),
     _MISSED: ("missed its schedule", "no longer misses its schedule"),
@@ -66,7 +73,7 @@ class HealthAlerts:
     function_list: FunctionList
     get_state: Callable[[FunctionId], FunctionState]
     summaries: SummaryStore
-    count_dead_letters: Callable[[], Mapping[str, int]]
+    count_dead_letters: Callable[[], DeadLetterReport]
     schedules: ScheduleMonitor
     clock: Callable[[], datetime.datetime]
     _checks: dict[FunctionId, _FailureCheck] = field(default_factory=dict, init=False)
@@ -130,14 +137,17 @@ class HealthAlerts:
         try:
             dead_letters = self.count_dead_letters()
         except PlatformError:  # The environment's status reports it.
-            dead_letters = {}
-            yield from ((key, None) for key in firing if key.startswith(_DEAD_LETTERS))
+            dead_letters = DeadLetterReport()
+            yield from ((key, None) for key in firing if key.startswith((_DEAD_LETTERS, _DISCARDING)))
         changes, oldest = self.summaries.list_changes(), (self.clock() - FAILURE_WINDOW).timestamp()
         self._checks = {function: check for function, check in self._checks.items() if function in changes}
         for function, outline in outlines.items():
             name, key = str(function), f"{_FAILING} {function}"
-            for condition in dead_letter_conditions(name, dead_letters.get(name, 0)):
+            for condition in dead_letter_conditions(name, dead_letters):
                 yield f"{_DEAD_LETTERS} {name}", condition
+            if key in firing or dead_letters.is_filling_queue(name):
+                for condition in discard_conditions(name, dead_letters):
+                    yield f"{_DISCARDING} {name}", condition
             for condition in schedule_conditions(name, self.schedules.missed.get(function, {})):
                 yield f"{_MISSED} {name}", condition
             if (key in firing or changes.get(function, 0) > oldest) and not should_stop():

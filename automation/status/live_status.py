@@ -27,6 +27,7 @@ from automation.functions.conditions import Reason
 from automation.functions.deployment_status import describe_deployment
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
+from automation.functions.missed_work import DeadLetterReport
 from automation.functions.program import replay_test_job_name
 from automation.functions.remedies import is_trigger_missing
 from automation.functions.rollouts import TYPICAL_START_TIME
@@ -169,7 +170,7 @@ class LiveStatus:
             fresh=True,
             failures_error=error,
             backlog=backlog,
-            dead_letters=dead_letters.get(str(function), 0),
+            dead_letters=dead_letters,
         )
 
     async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, str]:
@@ -210,7 +211,7 @@ class LiveStatus:
                         failures.get(name),
                         awaiting_callback.get(name, ()),
                         name in suspect,
-                        dead_letters=dead_letters.get(str(name), 0),
+                        dead_letters=dead_letters,
                     )
                     rows[name]["status"] = status.as_json()
 
@@ -218,7 +219,11 @@ class LiveStatus:
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
         ]
         to_inspect += [
-            name for name in summaries if str(name) in dead_letters or name in self._schedules.missed
+            name
+            for name in summaries
+            if str(name) in dead_letters.functions
+            or dead_letters.is_filling_queue(str(name))
+            or name in self._schedules.missed
         ]
         to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
@@ -300,7 +305,7 @@ class LiveStatus:
         fresh: bool = False,
         failures_error: str = "",
         backlog: Backlog | None = None,
-        dead_letters: int = 0,
+        dead_letters: DeadLetterReport,
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId.from_json(description)

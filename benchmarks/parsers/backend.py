@@ -45,6 +45,10 @@ class Block:
     """Seconds until the backend accepted each tenant's first outcome."""
     errors: dict[str, Any] = field(default_factory=dict)
     """The error of each tenant that has had a failure."""
+    discarded: set[str] = field(default_factory=set)
+    """The tenants whose outcome says that the event was not kept."""
+    refused: set[str] = field(default_factory=set)
+    """The tenants whose outcome the backend has refused."""
 
     @property
     def missing(self) -> frozenset[str]:
@@ -110,15 +114,18 @@ class Backend:
         if headers["webhook-signature"] != f"v1,{digest}":
             return web.Response(status=401)
         outcome = json.loads(body)
+        block = self.blocks[outcome["event"]["id"]]
         if (tenant := outcome["tenant"]) in self.refused_tenants:
+            block.refused.add(tenant)
             return web.Response(status=500)
         self._active_callbacks += 1
         self.peak_callbacks = max(self.peak_callbacks, self._active_callbacks)
         await asyncio.sleep(self.delay_seconds)
         self._active_callbacks -= 1
-        block = self.blocks[outcome["event"]["id"]]
         self.duplicates += tenant in block.latencies
         block.latencies.setdefault(tenant, time.monotonic() - block.sent_at)
+        if outcome.get("eventDiscarded"):
+            block.discarded.add(tenant)
         if outcome["error"]:
             block.errors[tenant] = outcome["error"]
         return web.Response(status=204)

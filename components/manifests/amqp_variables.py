@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from components.manifests import queue_limits
 from components.manifests.rabbitmq_cluster import SIZES
 from components.manifests.rabbitmq_topology import DEAD_LETTERS, EVENTS
 from components.manifests.variable_formats import (
@@ -20,7 +21,9 @@ from components.manifests.variable_formats import (
     WEB_URL,
     Format,
     integer,
+    matching,
 )
+from components.version import DEFAULTS_VARIABLE
 from kn_common.variables import setting
 
 MAX_STORE_RETRY_SECONDS: Final = 25.0
@@ -84,6 +87,16 @@ class ReplayLimit:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ShareVariables:
+    """What both programs need for the tenants' shares of the dead-letter queue."""
+
+    defaults: str = setting(
+        matching(r"v[0-9]+\.[0-9]+", "a release, such as v0.5"), "", variable=DEFAULTS_VARIABLE
+    )
+    """Value of the stack key `defaults`."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ConsumerVariables(AmqpProgramVariables):
     """The consumer's HTTP ingress."""
 
@@ -92,7 +105,7 @@ class ConsumerVariables(AmqpProgramVariables):
 
 
 @dataclass(frozen=True, kw_only=True)
-class DispatcherVariables(ReplayLimit):
+class DispatcherVariables(ReplayLimit, ShareVariables):
     """The consumer's queues and retries."""
 
     queue: str = setting(QUEUE, variable="EVENTS_QUEUE")
@@ -142,12 +155,16 @@ class RouteVariables:
 
 
 @dataclass(frozen=True, kw_only=True)
-class DeadLetterVariables(AmqpProgramVariables):
+class DeadLetterVariables(AmqpProgramVariables, ShareVariables):
     """The dead-letter service's schedule and retries."""
 
     replay_seconds: float = setting(DELAY, 0.0, variable="REPLAY_INTERVAL_SECONDS")
     retries: int = setting(integer(0, 1000), 5, variable="DELIVERY_RETRIES")
     patience_seconds: float = setting(DELAY, MAX_STORE_RETRY_SECONDS, variable="PATIENCE_SECONDS")
+    max_length: int = setting(
+        integer(1, 10**9), queue_limits.DEAD_LETTERS["max-length"], variable="DLQ_MAX_LENGTH"
+    )
+    """The limit in the policies of the dead-letter queue and the poison queue."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -128,6 +128,11 @@ def internal_queue(events_queue: str) -> str:
     return f"{events_queue}{BACKLOG_INFIX}internal"
 
 
+def shares_exchange(events_queue: str) -> str:
+    """Return the consumer's exchange for announcements of what each tenant holds of the dead letters."""
+    return f"{events_queue}{REPLICAS_INFIX}-shares"
+
+
 def retry_queue(events_queue: str, step: str) -> str:
     """Return the consumer's queue for one step of the backoff."""
     return f"{events_queue}{RETRY_INFIX}step-{step}"
@@ -162,8 +167,8 @@ def _consumer_policies(args: TopologyArgs) -> dict[str, Manifest]:
     """Return the policies of the consumer's queues. A retry queue's arguments override its dead-lettering.
 
     The internal queues have no limit, so that a cycle of full queues always has a way out. Neither have the
-    retry queues, whose events each hold a slot. The leader's queue has the list of backlogs, which must
-    survive any number of redeliveries.
+    retry queues, whose events hold a slot or have few retries. The leader's queue has the list of backlogs,
+    which must survive any number of redeliveries.
     """
     events, internal = args.events_queue, internal_queue(args.events_queue)
     patterns_and_definitions = {
@@ -218,11 +223,12 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     dead_letter_queues = (args.dead_letter_queue, naming.poison_queue(args.dead_letter_queue))
     trigger_queues = f"[^.]+[.]{naming.FUNCTION}.+"
     backlogs = (backlog_queue(args.events_queue, f"{naming.FUNCTION}.+"), internal_queue(args.events_queue))
+    consumer_exchanges = (_DEFAULT_EXCHANGE, shares_exchange(args.events_queue))
     permissions = {
         HANDLER_USER: {
             "configure": _exact_match_pattern(LOCK_QUEUE.replace(".", "[.]")),
             "write": _exact_match_pattern(
-                DEAD_LETTERS, EVENTS, args.events_queue, *([_DEFAULT_EXCHANGE] if args.consumer else ())
+                DEAD_LETTERS, EVENTS, args.events_queue, *(consumer_exchanges if args.consumer else ())
             ),
             "read": _exact_match_pattern(
                 *dead_letter_queues,

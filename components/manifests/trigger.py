@@ -28,7 +28,7 @@ LONG_RETRY_DELIVERY: Final = {
     "backoffDelay": "PT1S",
     "timeout": "PT30S",
 }
-"""The delivery spec for custom events to the control plane: 25 minutes of retries.
+"""The delivery spec for custom events and outcomes to the control plane: 25 minutes of retries.
 
 Otherwise all events would become dead letters during an outage, although most have no subscriber. RabbitMQ
 requeues an unacknowledged message after 30 minutes.

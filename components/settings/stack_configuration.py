@@ -46,6 +46,7 @@ from components.settings.service import ServiceSettings
 from components.settings.storage import AWS, StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
 from components.settings.tenants import TenantSettings
+from components.version import DEFAULTS_VARIABLE
 from kn_common.variables import SETTING, Setting, to_variables
 
 
@@ -105,7 +106,7 @@ class PlatformSettings(Group):
 
     Default: required.
     """
-    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "", variable="RELEASE_DEFAULTS")
+    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "", variable=DEFAULTS_VARIABLE)
     """Release whose defaults the stack uses. Keys that are set take precedence.
 
     Set it in every new stack. See [Defaults by release](#defaults-by-release).

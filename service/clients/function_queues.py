@@ -5,13 +5,14 @@ sends the request with a session that has no tenant.
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from automation.adapters.http.dead_letters import DeadLetterClient
 from automation.adapters.http.failures import describe_response
 from automation.errors import DependencyUnavailable, StackBusy
 from automation.events.model import FunctionId
+from automation.functions.missed_work import DeadLetterReport
 from automation.status.backlogs import Purged
 from components.settings.token_rules import OPERATE, READ
 from service.auth.sessions import SCHEME, Sessions
@@ -35,9 +36,13 @@ class HttpFunctionQueues:
         """See FunctionQueues."""
         return int(self._request("GET", f"/queues/{queue}", b"")["events"])
 
-    def count_dead_letters(self) -> Mapping[str, int]:
+    def count_dead_letters(self) -> DeadLetterReport:
         """See FunctionQueues."""
-        return dict(self._request("GET", "/dlq/counts", b"")["functions"])
+        counts = self._request("GET", "/dlq/counts", b"")
+        # The service of an earlier release knows no shares.
+        return DeadLetterReport(
+            counts["functions"], counts.get("above_share", {}), counts.get("discards", False)
+        )
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """See FunctionQueues."""

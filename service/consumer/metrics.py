@@ -11,7 +11,7 @@ from automation.consumer.config import DEAD_LETTERED, DELIVERED, DROPPED
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
-from service.observability.request_metrics import RequestMetrics
+from service.observability.request_metrics import DISCARDS_HELP, RequestMetrics
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
 """Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""
@@ -32,6 +32,7 @@ class Metrics(RequestMetrics):
         self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
         text = "Events that were moved to a backlog queue because their subscriber was busy."
         self.deferrals = self._counter("knative_lambda_delivery_deferrals_total", text, receiver=receivers)
+        self.discards = self._counter("dlq_discarded_total", DISCARDS_HELP)
         text = "Time to deliver or dead-letter an event, including retries."
         self.seconds = self._histogram("knative_lambda_delivery_seconds", text, DELIVERY_BUCKETS, receiver=())
         # `labels` validates and locks on every call.
@@ -45,6 +46,10 @@ class Metrics(RequestMetrics):
     def count_dropped(self, events: int = 1) -> None:
         """Count events that have no receiver."""
         self._series(self.deliveries, NO_RECEIVER, DROPPED).inc(events)
+
+    def count_discard(self) -> None:
+        """Count an event whose tenant is above its share of the dead-letter queue."""
+        self.discards.inc()
 
     def count_retry(self, receiver: str) -> None:
         """Count a delivery that failed and will be retried."""

@@ -106,7 +106,7 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLe
         return JSONResponse((await manager.replay_due(_replay_authorizer(request))).document())
 
     async def count_by_function(request: Request) -> Response:
-        return JSONResponse({"functions": await counts.read()})
+        return JSONResponse(await counts.read())
 
     async def count_backlog(request: Request) -> Response:
         return JSONResponse({"events": await store.backlog_depth(_parse_name(request.path_params["queue"]))})

@@ -17,11 +17,13 @@ from starlette.responses import Response
 
 from automation.concurrency.requesters import act_as, requester
 from automation.consumer.function_responses import add_outcome, check_response, forbid_retries
-from automation.consumer.http_client import HttpClient
+from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
+from automation.events.outcome_events import mark_discarded
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.invocations.function_events import is_event
 from automation.invocations.function_lookups import FunctionLookups
 from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
@@ -91,7 +93,9 @@ class DeliveryEndpoint:
             if self._settings.delivery.outcome_callback_uri:
                 response = add_outcome(function, headers, body, response, datetime.datetime.now(datetime.UTC))
             if not response.is_success:
-                await self._rejected.store(request, body, response.status, url, response.body)
+                is_discarded = await self._rejected.store(request, body, response.status, url, response.body)
+                if is_discarded and is_event(response.headers):
+                    response = HttpResponse(response.status, *mark_discarded(response.headers, response.body))
         request.scope["relayed"] = True
         relayed_headers = {**response.headers, **self._service.health.connection_headers}
         status = status_with_cause(response.status or _NO_RESPONSE_STATUS, response.body)

@@ -19,7 +19,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import act_as, requester
-from automation.errors import InvalidEvent, PlatformError, Suspended
+from automation.errors import CallbackFailed, InvalidEvent, PlatformError, Suspended
 from automation.events.field_readers import header_text
 from automation.events.function_ids import tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
@@ -152,6 +152,9 @@ class EventEndpoints:
                 )
             except Suspended as error:
                 return await self._suspended.accept(request, body, error)
+            except CallbackFailed as error:
+                await self._rejected.store_outcome(request, body, error)
+                return Response(status_code=202)
         return Response(
             response.body,
             response.status,

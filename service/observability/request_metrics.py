@@ -13,6 +13,8 @@ REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.
 """Histogram buckets in seconds. They are finest around 100 ms, which is the SLO for a reply."""
 
 _Metric = TypeVar("_Metric", Counter, Histogram)
+DISCARDS_HELP: Final = "Events not kept because their tenant is above its share of the dead-letter queue."
+"""The consumer and the dead-letter service both have this counter."""
 
 
 class RequestMetrics:

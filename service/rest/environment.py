@@ -21,10 +21,12 @@ from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
+from automation.functions.missed_work import DeadLetterReport
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.ports import ImageRegistry
 from automation.retention.volume import StorageVolume
+from automation.runs.callbacks import OutcomeCallbacks
 from automation.status.backlogs import Backlogs, DeliveryReport
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
@@ -56,6 +58,7 @@ class EnvironmentStatus:
         *,
         live_status: LiveStatus,
         backlogs: Backlogs,
+        callbacks: OutcomeCallbacks,
         health_monitor: HealthMonitor,
         renewals: Renewals,
         task_failures: SharedTaskFailures,
@@ -66,6 +69,7 @@ class EnvironmentStatus:
     ) -> None:
         self._live_status = live_status
         self._backlogs = backlogs
+        self._callbacks = callbacks
         self._health_monitor = health_monitor
         self._renewals = renewals
         self._task_failures = task_failures
@@ -114,7 +118,7 @@ class EnvironmentStatus:
 
     async def _check(self) -> None:
         try:
-            states, broker, triggers, (backlog, delivery), rabbitmq, depths = await asyncio.gather(
+            states, broker, triggers, (backlog, delivery), rabbitmq, (depths, report) = await asyncio.gather(
                 self._check_stores(),
                 _with_timeout(self.probe_broker(), _TIMEOUT_MESSAGE),
                 self.find_unready_triggers(),
@@ -123,7 +127,7 @@ class EnvironmentStatus:
                     _with_timeout(self._read_delivery_report(), DeliveryReport()),
                 ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
-                _with_timeout(self._read_depths(), (0, 0)),
+                self._observe_dead_letters(),
             )
             dead_letters, poison = depths
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
@@ -131,6 +135,7 @@ class EnvironmentStatus:
                 away=unavailable,
                 failed_nodes=self._live_status.failed_nodes,
                 broker=broker,
+                callback_errors=self._callbacks.describe_outages(),
                 unready_triggers=triggers,
                 stalled_seconds=delivery.stalled_seconds,
                 alarm=delivery.alarm,
@@ -140,6 +145,7 @@ class EnvironmentStatus:
                 failing_tasks=list(map(vars, self._task_failures.current())),
                 volume_shortage=self._volume.describe_shortage(),
                 dead_letters=dead_letters,
+                dead_letter_report=report,
                 poison=poison,
             )
         except PlatformError:  # This replica is saturated. A later request checks again.
@@ -171,6 +177,13 @@ class EnvironmentStatus:
 
     def _dead_letter_service_down(self, reason: str) -> dict[str, str]:
         return {} if time.monotonic() - self._started_at < STARTUP_GRACE_SECONDS else {"dead letters": reason}
+
+    async def _observe_dead_letters(self) -> tuple[tuple[int, ...], DeadLetterReport]:
+        """Read the depths first, because a count hides the dead letters for a moment."""
+        depths = await _with_timeout(self._read_depths(), ())
+        if not depths:
+            return (0, 0), DeadLetterReport()
+        return depths, await self._backlogs.observe_dead_letters()
 
     async def _read_depths(self) -> tuple[int, ...]:
         """Read the dead-letter counts from metrics. Listing the queue would hide its messages."""

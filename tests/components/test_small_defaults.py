@@ -73,6 +73,9 @@ def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
 
     responses = {"knative-lambda-responses": [{"type": name} for name in RESPONSES]}
     assert list_filters(declared) == list_filters(environment(**NEW_STACK)) | responses
+    triggers = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("Trigger").values()}
+    assert sum(range(triggers["knative-lambda-responses"]["delivery"]["retry"])) > 600
+    assert "delivery" not in triggers[naming.INVOCATIONS_TRIGGER]
     policies = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("NetworkPolicy").values()}
     shop = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}}
     assert {"to": [shop], "ports": [{"protocol": "TCP", "port": 9000}]} in policies["knative-lambda-service"][
@@ -80,6 +83,14 @@ def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
     ]
     with pytest.raises(SettingsError, match="set the secret outcomeCallbackKey"):
         parse(outcomeCallbackUri=keys["outcomeCallbackUri"])
+
+
+def test_consumer_and_dead_letter_service_know_the_defaults():
+    deployments = environment(defaults="v0.5", eventingDelivery="amqp").of_kind("Deployment").values()
+    pods = {each["metadata"]["name"]: each["spec"]["template"]["spec"] for each in deployments}
+
+    for name in ("knative-lambda-consumer", "knative-lambda-dlq-handler"):
+        assert {"name": "RELEASE_DEFAULTS", "value": "v0.5"} in pods[name]["containers"][0]["env"]
 
 
 def test_control_plane_knows_that_triggers_are_shared():

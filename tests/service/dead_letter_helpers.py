@@ -27,7 +27,13 @@ class DeadLetterService:
         """The service's requests, as method and path."""
         self.refusing = False
         """Whether the Broker rejects all events."""
+        self._variables = {}
         folder.mkdir()
+
+    def configure(self, **variables):
+        """Replace the application with one that has further environment variables."""
+        self._variables |= variables
+        self.app = create_app(read(self._variables))
 
     async def route(self, scope, receive, send):
         if scope["path"].startswith("/broker/backlogs/"):
@@ -54,5 +60,5 @@ async def running_dead_letter_service(folder, tokens, **variables):
     async with serving(SimpleNamespace(app=program.route)) as server:
         program.url = server.address
         files = {"DLQ_FOLDER": str(folder), "API_TOKENS_FILE": str(tokens)}
-        program.app = create_app(read({**QUICK, **files, "TARGET_URL": f"{program.url}/broker", **variables}))
+        program.configure(**{**QUICK, **files, "TARGET_URL": f"{program.url}/broker", **variables})
         yield program

@@ -13,7 +13,7 @@ from automation.dead_letters.stores import DeadLetterQueueFull, QueueInUse
 from automation.errors import DependencyUnavailable
 from service.config.variables import SettingsError
 from service.dead_letters import app
-from service.dead_letters.app import REPLAY_OUTCOMES, Metrics
+from service.dead_letters.metrics import REPLAY_OUTCOMES, Metrics
 from service.dead_letters.settings import read
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text

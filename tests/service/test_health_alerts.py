@@ -12,6 +12,7 @@ from automation.dead_letters.local_folder import FolderSessions
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Schedule
 from automation.events.schedule_events import build_schedule_event
+from automation.functions.missed_work import DeadLetterReport
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from components.manifests.function import START_EVENT
@@ -112,7 +113,7 @@ async def test_replica_that_outlasts_its_lease_sends_no_second_event(owner):
     def stall():
         owner.world.clock.forward(minutes=2)
         owner.tasks[1].run_once()
-        return {}
+        return DeadLetterReport()
 
     owner.tasks[0].count_dead_letters = stall
     owner.record("first")
@@ -151,6 +152,24 @@ async def test_dead_letters_are_a_condition_and_an_alert(owner, program, monkeyp
     await client_of(owner.world).post("/api/dlq/purge", json={"confirm": True})
     assert "DeadLetters" not in await owner.list_reasons()
     assert await owner.settle() == ["tp1/p1 has no more dead letters"]
+
+
+@pytest.mark.parametrize("defaults", ["v0.4", "v0.5"])
+async def test_tenant_above_its_share_is_reported(owner, program, defaults):
+    program.configure(RELEASE_DEFAULTS=defaults, DLQ_MAX_LENGTH="2")
+    program.store_dead_letter("a", type=START_EVENT, source="network.notifi.tp1", subject="p1")
+    discards, client = defaults == "v0.5", client_of(owner.world)
+
+    assert ("tp1/p1 has failed events that are not kept" in await owner.wait(seconds=30)) == discards
+    assert ("DeadLetterShareExceeded" in await owner.list_reasons()) == discards
+    conditions = (await client.json("/status"))["conditions"]
+    (condition,) = (each for each in conditions if each["reason"] == "DeadLetterShareExceeded")
+    assert condition["title"] == "tp1/p1 is filling the dead-letter queue"
+    assert ("are not kept" if discards else "set `defaults: v0.5`") in condition["line"]
+    assert "dlq purge --tenant tp1" in condition["remedies"][0]["command"]
+
+    await client.post("/api/dlq/purge", json={"confirm": True})
+    assert ("tp1/p1 has room for dead letters again" in await owner.settle()) == discards
 
 
 async def test_missed_schedule_is_a_condition_and_an_alert(owner):

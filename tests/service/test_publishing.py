@@ -142,6 +142,17 @@ async def test_response_never_carries_a_command(answer, status, is_stored, dispa
     assert stored == [("order.paid", str(status))] * is_stored
 
 
+async def test_relayed_failure_says_that_its_event_was_discarded(dispatcher, other_program, sink):
+    headers = EVENT_HEADERS | {"ce-type": f"{TYPE_PREFIX}response.error"}
+    other_program.answers.append(Response(422, {"functionName": "f"}, headers))
+    sink.handler = lambda request: Response(202, {}, {"ce-eventdiscarded": "true"})
+
+    response = await dispatcher.post_event(binary(**ORDER), DELIVER)
+
+    assert (response.status_code, response.headers["ce-eventdiscarded"]) == (422, "true")
+    assert response.json() == {"functionName": "f", "eventDiscarded": True}
+
+
 async def test_failures_of_functions_are_not_the_control_planes(dispatcher, other_program):
     other_program.answers.append(Response(503, {}, {"retry-after": "1"}))
     busy = await dispatcher.post_event(binary(**ORDER), DELIVER)

@@ -14,6 +14,7 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.http.failures import describe_connection_error
 from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
+from automation.events.outcome_events import EVENT_DISCARDED_HEADER
 from automation.outbox.sinks import EventRejected
 
 DEAD_LETTER_SINK_TIMEOUT_SECONDS: Final = 25.0
@@ -29,8 +30,11 @@ class HttpDeadLetterSink:
             maxsize=connections, timeout=DEAD_LETTER_SINK_TIMEOUT_SECONDS, retries=False
         )
 
-    def store(self, headers: dict[str, str], body: bytes) -> None:
-        """Store a dead letter. Raises DependencyUnavailable, or EventRejected on permanent rejection."""
+    def store(self, headers: dict[str, str], body: bytes) -> bool:
+        """Post a dead letter, and return whether the function's reply must say that it was discarded.
+
+        Raises DependencyUnavailable, or EventRejected on permanent rejection.
+        """
         try:
             response = self._http.request("POST", self._url, body=body, headers=headers)
         except HTTPError as error:
@@ -43,6 +47,7 @@ class HttpDeadLetterSink:
             )
         if response.status >= 300:
             raise EventRejected(str(response.status))
+        return EVENT_DISCARDED_HEADER in response.headers
 
     def close(self) -> None:
         """Release connections."""

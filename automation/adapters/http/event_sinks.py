@@ -164,8 +164,8 @@ def _check_response(message: Message, status: int, headers: Mapping[str, str], b
         raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
     detail = describe_response(status, body)
     if status in _REJECTION_STATUSES:
-        raise EventRejected(detail)
-    raise EventNotAccepted(f"the event sink did not accept the event: {detail}")
+        raise EventRejected(detail, status)
+    raise EventNotAccepted(f"the event sink did not accept the event: {detail}", status)
 
 
 def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:

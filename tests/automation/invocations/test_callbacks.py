@@ -121,7 +121,8 @@ async def test_timeouts_of_some_results_do_not_open_the_breaker(receivers):
     receivers.backend.send_async = hang_for_some
     reports = (receivers.report(result={"body": body}) for body in ("slow", "slow", "fast"))
 
-    assert await asyncio.gather(*reports, return_exceptions=True) == [UNAVAILABLE, UNAVAILABLE, None]
+    errors = await asyncio.gather(*reports, return_exceptions=True)
+    assert [error and error.__cause__ for error in errors] == [UNAVAILABLE, UNAVAILABLE, None]
     await receivers.report()
 
 

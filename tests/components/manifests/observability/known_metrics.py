@@ -2,7 +2,7 @@
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from service.dead_letters.app import Metrics
+from service.dead_letters.metrics import Metrics
 
 
 def series(text):

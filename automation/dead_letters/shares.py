@@ -1,0 +1,126 @@
+"""Divides the dead-letter queue and the poison queue among tenants, once their room is short.
+
+RabbitMQ reports only a queue's length, so the dead-letter service counts what each tenant holds, and
+announces that to the consumers. Each process adds what it has stored since the latest count.
+"""
+
+import json
+import math
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.views import POISON, DeadLetterInfo
+from components import stages
+from components.manifests.queue_limits import DEAD_LETTERS
+from components.settings.release_defaults import includes_release
+from kn_common.system import REAL, System
+
+_AMPLE_ROOM: Final = 0.5
+_SHARE_OF_FREE_ROOM: Final = 0.1
+"""A share shrinks with the room, so that any number of failing tenants leaves some for the next."""
+_MAX_COUNT_AGE_SECONDS: Final = 900.0
+"""An older count is no reason to discard an event, because the dead letters may be gone."""
+_FULL_SECONDS: Final = 15.0
+"""How long a queue counts as full after a refusal. Its policy may allow less than the known limits."""
+
+
+@dataclass
+class QueueUsage:
+    """What each tenant holds of one queue. The key "" stands for the platform."""
+
+    max_length: int = DEAD_LETTERS["max-length"]
+    lengths: Counter[str] = field(default_factory=Counter)
+    sizes_bytes: Counter[str] = field(default_factory=Counter)
+
+    def add(self, letter: DeadLetterInfo) -> None:
+        """Count a dead letter."""
+        self.lengths[tenant := find_tenant(letter)] += 1
+        self.sizes_bytes[tenant] += letter.size_bytes
+
+    def extrapolate(self, length: int) -> None:
+        """Estimate the usage of a queue with this length, of which only a part was counted."""
+        factor = max(1.0, length / max(1, self.lengths.total()))
+        for amounts in (self.lengths, self.sizes_bytes):
+            for tenant, amount in amounts.items():
+                amounts[tenant] = round(factor * amount)
+
+    @property
+    def has_ample_room(self) -> bool:
+        """Whether every dead letter is stored, whoever it belongs to."""
+        return self._free_room > _AMPLE_ROOM
+
+    def is_above_share(self, tenant: str) -> bool:
+        """Return whether room is short, and a tenant holds more than its share."""
+        held = self._to_fraction(self.lengths[tenant], self.sizes_bytes[tenant])
+        return bool(tenant) and not self.has_ample_room and held > _SHARE_OF_FREE_ROOM * self._free_room
+
+    @property
+    def _free_room(self) -> float:
+        return max(0.0, 1 - self._to_fraction(self.lengths.total(), self.sizes_bytes.total()))
+
+    def _to_fraction(self, length: int, size_bytes: int) -> float:
+        return max(length / self.max_length, size_bytes / int(DEAD_LETTERS["max-length-bytes"]))
+
+
+class DeadLetterShares:
+    """Decides which dead letters are discarded. Use it from one event loop only."""
+
+    def __init__(self, defaults: str, system: System = REAL) -> None:
+        self.is_enforced = includes_release(defaults, "v0.5")
+        self.usage: Mapping[DeadLetterQueue, QueueUsage] = {queue: QueueUsage() for queue in DeadLetterQueue}
+        self._system = system
+        self._counted_at = 0.0
+        self._full_until = dict.fromkeys(DeadLetterQueue, -math.inf)
+
+    def should_discard(self, letter: DeadLetterInfo, *, is_tenant_refused: bool = False) -> bool:
+        """Return whether a new dead letter's tenant is above its share.
+
+        An outcome that only waits for the end of an outage is kept, because nobody would learn of its loss.
+        `is_tenant_refused` says that the receiver works, but refuses this tenant's outcomes.
+        """
+        queue, tenant, now = _find_queue(letter), find_tenant(letter), self._system.time()
+        if not (self.is_enforced and tenant) or (letter.is_waiting_outcome and not is_tenant_refused):
+            return False
+        if now < self._full_until[queue]:
+            return self.usage[queue].lengths[tenant] > 0
+        return now - self._counted_at < _MAX_COUNT_AGE_SECONDS and self.usage[queue].is_above_share(tenant)
+
+    def add(self, letter: DeadLetterInfo) -> None:
+        """Count a dead letter that is being stored."""
+        if self.is_enforced:
+            self.usage[_find_queue(letter)].add(letter)
+
+    def record_full_queue(self, letter: DeadLetterInfo) -> None:
+        """Note that RabbitMQ has refused a dead letter."""
+        self._full_until[_find_queue(letter)] = self._system.time() + _FULL_SECONDS
+
+    def update(self, usage: Mapping[DeadLetterQueue, QueueUsage], counted_at: float) -> None:
+        """Use the count of a Unix time, unless a later one is known."""
+        if counted_at > self._counted_at:
+            self.usage, self._counted_at = usage, counted_at
+
+    def build_announcement(self) -> bytes:
+        """Return the usage for another process."""
+        queues = {queue: vars(usage) for queue, usage in self.usage.items()}
+        return json.dumps({"counted_at": self._counted_at, **queues}).encode()
+
+    def read_announcement(self, body: bytes) -> None:
+        """Use the result of `build_announcement`. Fields of later releases are ignored."""
+        document, usage = json.loads(body), {}
+        for queue in DeadLetterQueue:
+            fields = document[queue]
+            lengths, sizes_bytes = Counter(fields["lengths"]), Counter(fields["sizes_bytes"])
+            usage[queue] = QueueUsage(fields["max_length"], lengths, sizes_bytes)
+        self.update(usage, document["counted_at"])
+
+
+def find_tenant(letter: DeadLetterInfo) -> str:
+    """Return the tenant whose share a dead letter uses. Its stages have none of their own."""
+    return stages.owner_of(letter.owner)
+
+
+def _find_queue(letter: DeadLetterInfo) -> DeadLetterQueue:
+    return DeadLetterQueue.POISON if letter.category == POISON else DeadLetterQueue.WAITING

@@ -1,0 +1,94 @@
+"""The tenants' shares of a dead-letter queue with the default limits."""
+
+import time
+from collections import Counter
+from dataclasses import replace
+
+from automation.dead_letters.model import failure_attributes, to_stored_message
+from automation.dead_letters.shares import DeadLetterShares, QueueUsage
+from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.views import describe
+from automation.events.http_event import HttpEvent
+from automation.events.outcome_events import SUCCESS
+from tests.automation.dead_letters.test_outcomes import START
+from tests.automation.factories import NOW
+from tests.automation.tables import cases
+
+
+def build_letter(tenant="acme", status=422, response=b"", **attributes):
+    attributes = (
+        START | {"source": f"network.notifi.{tenant}"} | failure_attributes(status, "", response) | attributes
+    )
+    event = HttpEvent(attributes=attributes, content_type="", body=b"{}", structured=False)
+    return describe(to_stored_message(event, retries=5, most_replays=3, now=NOW), most_replays=3)
+
+
+def announce(lengths, defaults="v0.5", age_seconds=0):
+    """Return a consumer's shares after the dead-letter service has counted."""
+    service, consumer = DeadLetterShares(defaults), DeadLetterShares(defaults)
+    usage = {
+        DeadLetterQueue.WAITING: QueueUsage(lengths=Counter(lengths)),
+        DeadLetterQueue.POISON: QueueUsage(),
+    }
+    service.update(usage, time.time() - age_seconds)
+    consumer.read_announcement(service.build_announcement())
+    return consumer
+
+
+@cases(
+    ample_room=({"acme": 24_999}, {}, False),
+    half_full=({"acme": 25_000}, {}, True),
+    within_its_share=({"other": 25_000, "acme": 2200}, {}, False),
+    above_its_share=({"other": 25_000, "acme": 2300}, {}, True),
+    first_in_a_full_queue=({"other": 50_000}, {}, False),
+    stage=({"acme": 25_000}, {"tenant": "acme..pr-7"}, True),
+    platform=({"": 40_000}, {"source": "ci"}, False),
+    poison_queue_has_room=({"acme": 25_000}, {"replaycount": "3"}, False),
+    outcome_during_an_outage=({"acme": 25_000}, {"type": SUCCESS, "status": 503}, False),
+    refused_outcome=({"acme": 25_000}, {"type": SUCCESS, "status": 409}, True),
+    rejected_outcome=({"acme": 25_000}, {"type": SUCCESS, "status": 400}, True),
+)
+def test_only_a_tenant_above_its_share_loses_events(lengths, fields, is_discarded):
+    letter = build_letter(**fields)
+
+    assert announce(lengths).should_discard(letter) == is_discarded
+    assert not announce(lengths, "v0.4").should_discard(letter)
+    assert not announce(lengths, age_seconds=1000).should_discard(letter)
+
+
+def test_tenants_with_large_events_leave_room_between_two_counts():
+    shares = announce({})
+
+    for number in range(20):
+        letter = replace(build_letter(f"broken-{number}"), size_bytes=2_000_000)
+        while not shares.should_discard(letter):
+            shares.add(letter)
+
+    sizes = shares.usage[DeadLetterQueue.WAITING].sizes_bytes
+    assert (sizes["broken-0"], sizes.total() < 1_900_000_000) == (1_000_000_000, True)
+
+
+def test_repeated_announcement_keeps_what_was_stored_since():
+    shares = announce({"acme": 24_999})
+    announcement = shares.build_announcement()
+
+    shares.add(build_letter())
+    shares.read_announcement(announcement)
+
+    assert shares.should_discard(build_letter())
+
+
+def test_partial_count_is_extrapolated():
+    usage = QueueUsage(lengths=Counter(acme=9990, other=10))
+
+    usage.extrapolate(30_000)
+
+    assert (usage.is_above_share("acme"), usage.is_above_share("other")) == (True, False)
+
+
+def test_refusal_cannot_be_listed_under_another_tenants_function():
+    response = b'{"error":"the callback for acme/pay failed with status 413: too large"}'
+
+    letters = [build_letter(tenant, 400, response, type=SUCCESS) for tenant in ("acme", "other")]
+
+    assert [letter.listed_under for letter in letters] == ["acme/pay", ""]

@@ -1,0 +1,97 @@
+"""A tenant whose events always fail, with a dead-letter queue for ten events."""
+
+import json
+
+import pytest
+
+from automation.events.outcome_events import ERROR
+from components.manifests.function import START_EVENT
+from components.manifests.rabbitmq_topology import internal_queue
+from tests.rabbitmq.conftest import ARGS
+from tests.rabbitmq.senders import path, post
+from tests.rabbitmq.sinks import LETTER, ids, list_dead_letters
+from tests.rabbitmq.test_consumer_overload import REPLY
+from tests.rabbitmq.test_consumer_overload import limit as limit
+from tests.waiting import eventually
+
+SHARES = {"RELEASE_DEFAULTS": "v0.5", "DLQ_MAX_LENGTH": "10"}
+INVOCATION = {"ce-type": START_EVENT, "ce-subject": "pay", "ce-knativeerrordest": ""}
+
+
+@pytest.fixture
+def fail(subscriber):
+    """Sends an event that fails, and returns its outcome."""
+    subscriber.replies[path("pay")] = REPLY | {"ce-type": ERROR}
+    subscriber.bodies[path("pay")] = b'{"functionName":"pay","error":{"code":"RUNTIME_ERROR"}}'
+
+    def list_outcomes():
+        return [
+            json.loads(seen[3])
+            for url, seen in zip(subscriber.paths, subscriber.seen, strict=False)
+            if url == "/"
+        ]
+
+    def send(consumer, status):
+        count = len(list_outcomes())
+        subscriber.answers[name := f"e-{count}"] = [status]
+        eventually(lambda: post(consumer, name, subject="pay").status_code == 202)
+        (outcome,) = eventually(lambda: list_outcomes()[count:])
+        return outcome
+
+    return send
+
+
+@pytest.mark.parametrize("status", [422, 500])
+def test_consumer_discards_until_the_tenant_has_room_again(replica, start, fail, status):
+    consumer = replica(**SHARES, SUBSCRIBER_TYPES=ERROR, DELIVERY_RETRIES="1")
+    assert not any("eventDiscarded" in fail(consumer, status) for _ in range(5))
+    sink = start(**SHARES, INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
+
+    outcome = eventually(lambda: fail(consumer, status), until=lambda outcome: "eventDiscarded" in outcome)
+
+    assert not outcome.get("willReplay")
+    eventually(lambda: consumer.metric("dlq_discarded_total") == 1)
+    sink.api_request("POST", "/api/dlq/purge", json={"confirm": True}).raise_for_status()
+    eventually(lambda: "eventDiscarded" not in fail(consumer, status))
+
+
+def test_consumer_of_an_earlier_stack_reports_at_once_and_keeps_all(replica, start, fail, limit):
+    limit("dead letters", 1)
+    consumer = replica(RELEASE_DEFAULTS="v0.4", SUBSCRIBER_TYPES=ERROR, DELIVERY_RETRIES="1")
+
+    assert [fail(consumer, 500)["willReplay"] for _ in range(5)] == [True] * 5
+
+    limit("dead letters", 100)
+    sink = start(INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
+    listed = eventually(lambda: list_dead_letters(sink), until=lambda listed: len({*ids(listed)}) == 5)
+    assert {letter["cause"] for letter in listed["letters"]} == {"runtime_error"}
+
+
+def test_sink_keeps_room_for_other_tenants(start, taker):
+    sink = start(**SHARES, REPLAY_INTERVAL_SECONDS="300")
+    eventually(lambda: sink.api_request("GET", "/dlq/counts").is_success)
+
+    for number, tenant in enumerate([*["acme"] * 30, "other"]):
+        event = {"ce-id": str(number), "ce-source": f"network.notifi.{tenant}"}
+        assert sink.post(LETTER | INVOCATION | event).status_code == 202
+
+    eventually(lambda: len(taker) == 31)
+    kept = ids(list_dead_letters(sink))
+    assert ("30" in kept, 6 <= len(kept) < 10) == (True, True)
+    assert sink.metric("dlq_discarded_total") == 31 - len(kept)
+    for outcome in (json.loads(message.body) for message in taker):
+        is_kept = outcome["invocationId"] in kept
+        assert outcome["willReplay"] == is_kept != outcome.get("eventDiscarded", False)
+        assert ("was not kept" in outcome["error"]["message"]) != is_kept
+
+
+def test_sink_reports_once_while_the_queue_is_full(start, taker, limit):
+    limit("dead letters", 1)
+    sink = start(REPLAY_INTERVAL_SECONDS="300")
+    eventually(lambda: sink.post().status_code == 503)
+
+    assert {sink.post(LETTER | INVOCATION | {"ce-id": name}).status_code for name in "aab"} == {503}
+
+    eventually(lambda: len(taker) >= 2)
+    outcomes = [json.loads(message.body) for message in taker]
+    assert [(each["invocationId"], each["willReplay"]) for each in outcomes] == [("a", False), ("b", False)]
