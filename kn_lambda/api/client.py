@@ -67,6 +67,7 @@ class Service(Transport):
         return self
 
     def __exit__(self, *error: object) -> None:
+        self._connections.close()
         if self._tunnel:
             self._tunnel.close()
 

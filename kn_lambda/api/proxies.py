@@ -3,6 +3,7 @@
 import base64
 import http.client
 import ipaddress
+import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Self
@@ -51,11 +52,16 @@ class Endpoint:
         url = self.proxy or self.server
         return url.hostname or "", url.port or _PORTS[url.scheme]
 
-    def connection(self, timeout: float) -> http.client.HTTPConnection:
+    def connection(
+        self, timeout: float, tls_context: ssl.SSLContext | None = None
+    ) -> http.client.HTTPConnection:
         """Return a connection that is not open yet."""
         is_https = self.server.scheme == "https"
-        connection_class = http.client.HTTPSConnection if is_https else http.client.HTTPConnection
-        connection = connection_class(*self.first_hop, timeout=timeout)
+        connection = (
+            http.client.HTTPSConnection(*self.first_hop, timeout=timeout, context=tls_context)
+            if is_https
+            else http.client.HTTPConnection(*self.first_hop, timeout=timeout)
+        )
         if self.proxy and is_https:
             connection.set_tunnel(
                 self.server.hostname or "", self.server.port or _PORTS["https"], dict(self.headers)

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, urlencode, urljoin, urlsplit
 
+from kn_lambda.api.connection_pool import ConnectionPool
 from kn_lambda.api.proxies import Endpoint, normalize_url
 from kn_lambda.api.responses import (
     HEALTHY_STREAM_SECONDS,
@@ -44,7 +45,7 @@ _CONNECTION_ERRORS: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFEr
 
 
 class Transport:
-    """Requests with one token. Thread-safe, because each has a connection of its own."""
+    """Requests with one token. Threads and forked processes can share it."""
 
     def __init__(
         self,
@@ -57,6 +58,7 @@ class Transport:
         """`timeout` limits the wait for a response, and the time for retries. Raises CommandError."""
         self.url = normalize_url(url)
         self._endpoint = Endpoint.for_url(self.url)
+        self._connections = ConnectionPool(self._endpoint)
         self._token = token
         self._timeout = timeout
         self._show_notice = notify
@@ -170,7 +172,7 @@ class Transport:
 
     def _stream(self, path: str, query: Mapping[str, object], last_id: str) -> Iterator[tuple[str, str, str]]:
         headers = {"Accept": _EVENT_STREAM_MEDIA_TYPE, **({"Last-Event-ID": last_id} if last_id else {})}
-        with contextlib.closing(self._endpoint.connection(self._timeout)) as connection:
+        with contextlib.closing(self._connections.create(self._timeout)) as connection:
             connection.request("GET", target := self._target(path, query), headers=self._headers(headers))
             response = connection.getresponse()
             self._is_server_known = True
@@ -199,17 +201,14 @@ class Transport:
         timeout: float | None = None,
     ) -> Response:
         with contextlib.ExitStack() as stack:
-            connection = stack.enter_context(
-                contextlib.closing(self._endpoint.connection(timeout or self._timeout))
-            )
             content = stack.enter_context(body.open("rb")) if isinstance(body, Path) else body
             length = {"Content-Length": str(body.stat().st_size)} if isinstance(body, Path) else {}
-            connection.connect()  # Connect separately: a reset during the connect has no response to read.
+            connection = stack.enter_context(self._connections.borrow(timeout or self._timeout))
             try:
                 connection.request(method, target, content, self._headers({**headers, **length}))
             except _CONNECTION_ERRORS as error:
                 # A proxy may reject a large body before it has received all of it (RFC 9110, 15.5.14).
-                with contextlib.suppress(OSError, http.client.HTTPException):
+                with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
                     return self._read_response(connection.getresponse(), method, target)
                 raise error
             response = self._read_response(connection.getresponse(), method, target)
