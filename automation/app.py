@@ -188,7 +188,7 @@ class Automation:
             history=deps.invocation_history,
             runs=deps.runs,
             dropped=DroppedRecords(deps.objects, deps.runs.budget),
-            get_state=deps.state,
+            get_state=self._states.get_with_rollout,
             list_pods=deps.pod_logs.pods,
             identity=identity,
             now=clock,
