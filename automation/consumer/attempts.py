@@ -1,9 +1,12 @@
 """Makes one attempt to deliver an event, and publishes the events that result from it."""
 
 import asyncio
+import contextlib
 from collections.abc import Mapping
+from itertools import islice
 from typing import Final
 
+from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.function_responses import add_outcome, check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
@@ -14,8 +17,10 @@ from automation.consumer.subscriptions import RoutableEvent, Subscriptions, pars
 from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
+from automation.events.http_binding import is_structured
 from automation.events.model import FunctionId
 from automation.events.outcome_events import SUCCESS, mark_discarded
+from automation.events.size_limits import MAX_EMBEDDED_DATA_BYTES
 from automation.invocations import routing_decisions
 
 _UNSENDABLE: Final = 400
@@ -24,6 +29,8 @@ _ROUTED: Final = HttpResponse(202, {}, b"")
 _REPLY_ROUTING_SECONDS: Final = 1.0
 """How long a function's slot waits for the subscribers of its reply. Then the reply is published."""
 _REPLY_ROUTING_PAUSE_SECONDS: Final = 10.0
+_BATCH_BYTES: Final = 2**20
+"""How much of one event's copies waits for RabbitMQ's confirmation at a time."""
 
 
 class Attempts:
@@ -35,6 +42,8 @@ class Attempts:
         self._http = http
         self._outbox = outbox
         self._routes_replies_at = 0.0
+        self._large_batch = asyncio.Lock()
+        """The largest events take turns, because `Memory` does not count their copies."""
         self.subscriptions = Subscriptions(replica.system)
 
     async def post(self, message: AmqpMessage, destination: Destination) -> HttpResponse:
@@ -43,9 +52,9 @@ class Attempts:
             message = messages.to_binary_mode(message)
         headers, can_publish = messages.request_headers(message), bool(self._config.reply_exchange)
         is_routed = destination.route == CUSTOM_EVENTS and can_publish
-        if is_routed and (routable := parse_routable(headers, message.body)):
+        if is_routed and (routable := await self._parse_routable(headers, message.body)):
             response, functions = await self._find_subscribers(routable, message.body, destination)
-            await self._start_subscribers(routable, functions)
+            await self._start_subscribers(routable, functions, len(message.body))
             return response
         response = await self._request(destination, headers, message.body)
         function = destination.function
@@ -78,6 +87,14 @@ class Attempts:
             else:
                 await self._outbox.publish_reply(reply)
 
+    async def _parse_routable(self, headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:
+        """Return None if the control plane must route the event, as it does if that needs binary mode."""
+        if len(body) <= MAX_EMBEDDED_DATA_BYTES:
+            cost = len(body) if is_structured(headers.get("content-type")) else 0  # Base64 is fast.
+            with contextlib.suppress(DependencyUnavailable):
+                return await large_payloads.run(cost, parse_routable, headers, body)
+        return None
+
     async def _is_unsubscribed(self, reply: AmqpMessage) -> bool:
         """Return whether a reply is known to have no receiver, as is usual."""
         routes, system = self._config.routes, self._replica.system
@@ -104,9 +121,12 @@ class Attempts:
         event, decisions, response = routable.event, self.subscriptions.decisions, _ROUTED
         origin, backlogs = routing_decisions.origin_of(event.attributes), self._replica.backlogs
         if origin not in decisions:
-            headers = {**routable.headers, "accept": routing_decisions.MEDIA_TYPE}
-            response = await self._request(destination, headers, body)
-            functions = read_decision(response, event, decisions) if response.is_success else ()
+            async with self.subscriptions.share_first_request(event.attributes["type"]):
+                if event.attributes["type"] in decisions:
+                    return response, ()
+                headers = {**routable.headers, "accept": routing_decisions.MEDIA_TYPE}
+                response = await self._request(destination, headers, body)
+                functions = read_decision(response, event, decisions) if response.is_success else ()
         else:
             functions = decisions[origin]
         # One subscriber with room is enough. Otherwise a slow function would cut off all others.
@@ -114,12 +134,18 @@ class Attempts:
             backlogs.pause_senders(origin)
         return response, functions
 
-    async def _start_subscribers(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> None:
-        starts = self.subscriptions.start_messages(routable, functions) if functions else []
-        if len(starts) == 1:  # `gather` would create a task.
-            await self._outbox.publish_reply(starts[0])
-        elif starts:
-            await asyncio.gather(*map(self._outbox.publish_reply, starts))
+    async def _start_subscribers(
+        self, routable: RoutableEvent, functions: tuple[FunctionId, ...], size_bytes: int
+    ) -> None:
+        starts = self.subscriptions.start_messages(routable, functions)
+        is_large = size_bytes > large_payloads.LONG_BYTES
+        batch_size = max(1, _BATCH_BYTES // max(1, size_bytes))
+        for _ in range(0, len(functions), batch_size):
+            async with self._large_batch if is_large else contextlib.nullcontext():
+                if len(functions) == 1:  # `gather` would create a task.
+                    await self._outbox.publish_reply(next(starts))
+                else:
+                    await asyncio.gather(*map(self._outbox.publish_reply, islice(starts, batch_size)))
 
     async def _request(
         self, destination: Destination, headers: Mapping[str, str], body: bytes

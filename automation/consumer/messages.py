@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from automation.concurrency.large_payloads import SHORT_BYTES
 from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
 from automation.dead_letters.model import REJECTION_ATTRIBUTE, ROUTE_HEADER
 from automation.events.amqp_message import BINDING_PREFIXES, AmqpMessage
@@ -27,6 +28,10 @@ _NEEDS_QUOTING: Final = re.compile(f"[^{re.escape(UNQUOTED)}]")
 
 UNSTORED_HEADER: Final = "x-consumer-unstored"
 """Marks a failed event for which the dead-letter queue had no room."""
+_DATA_LAST_HEADER: Final = "x-consumer-data-last"
+"""Marks a structured event whose attributes all precede its data. No HTTP sender or function can set it."""
+_DATA_MEMBER: Final = re.compile(rb',"data(?:_base64)?":')
+_COPIED: Final = _FORWARDED | {_DATA_LAST_HEADER}
 _SINCE_HEADER: Final = "x-consumer-since"
 _TIME: Final = re.compile(r"[0-9]{1,12}\.[0-9]{3}")
 _MIN_HEADER_BYTES: Final = 256
@@ -70,7 +75,7 @@ def copy_for_route(
         name: value
         for name, value in message.headers.items()
         # RabbitMQ would treat CC and BCC as further routing keys.
-        if name.lower() in _FORWARDED or not (name.startswith("x-") or name in ("CC", "BCC"))
+        if name.lower() in _COPIED or not (name.startswith("x-") or name in ("CC", "BCC"))
     }
     headers[ROUTE_HEADER] = route
     headers[_SINCE_HEADER] = f"{waiting_since(message) or progress.started_at:.3f}"
@@ -105,6 +110,15 @@ def event_attributes(message: AmqpMessage) -> dict[str, str]:
         return structured_attributes(message.body)
     by_attribute = {_attribute_name(name): _to_string(value) for name, value in message.headers.items()}
     return {name: value for name, value in by_attribute.items() if name}
+
+
+def strip_data(message: AmqpMessage) -> AmqpMessage:
+    """Return a result of `start_message` without its data, and any other message unchanged.
+
+    Routing needs only the attributes, and parsing the data of each subscriber's copy would cost far more.
+    """
+    data = _DATA_MEMBER.search(message.body) if _DATA_LAST_HEADER in message.headers else None
+    return dataclasses.replace(message, body=message.body[: data.start()] + b"}") if data else message
 
 
 def to_binary_mode(message: AmqpMessage) -> AmqpMessage:
@@ -149,8 +163,9 @@ def outcome_message(event: ResponseEvent, now: datetime.datetime) -> AmqpMessage
 
 
 def start_message(body: bytes, now: datetime.datetime) -> AmqpMessage:
-    """Return the message to publish for a start event in structured mode."""
-    return _new_message(START_EVENT, STRUCTURED, {}, body, now)
+    """Return the message to publish for a result of `start_event_body`."""
+    headers = {_DATA_LAST_HEADER: "true"} if len(body) > SHORT_BYTES else {}
+    return _new_message(START_EVENT, STRUCTURED, headers, body, now)
 
 
 def _new_message(

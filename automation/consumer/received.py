@@ -26,8 +26,9 @@ class Received(NamedTuple):
 
     async def read_attributes(self, outbox: Outbox) -> dict[str, str]:
         """Return the attributes of the event, whose body may be large."""
-        size = len(self.message.body) if messages.is_structured_message(self.message) else 0
-        return await outbox.parse(size, messages.event_attributes, self.message)
+        message = messages.strip_data(self.message)
+        size = len(message.body) if messages.is_structured_message(message) else 0
+        return await outbox.parse(size, messages.event_attributes, message)
 
     def find_destinations(self, routes: Routes, attributes: Mapping[str, str]) -> list[Destination]:
         """Return the receivers that have not got the event yet."""

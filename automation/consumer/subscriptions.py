@@ -1,9 +1,11 @@
 """Builds the start events of a custom event, from the control plane's routing decisions."""
 
-from collections.abc import Hashable, Mapping
-from typing import NamedTuple
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Hashable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
 
-from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
 from automation.errors import InvalidEvent
@@ -12,6 +14,7 @@ from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
+from automation.events.types import TYPE_PREFIX
 from automation.invocations import routing_decisions
 from automation.invocations.chains import Chain
 from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
@@ -24,6 +27,8 @@ class RoutableEvent(NamedTuple):
 
     event: HttpEvent
     headers: Mapping[str, str]
+    content: Mapping[str, Any]
+    """The data for its start events. `event` has no body, so that a worker process does not return both."""
 
 
 class Subscriptions:
@@ -33,6 +38,8 @@ class Subscriptions:
         self._system = system
         self._decisions: dict[Hashable, tuple[FunctionId, ...]] = {}
         """Subscribers by origin, or by type if it has none at all."""
+        self._first_requests: dict[str, asyncio.Event] = {}
+        """By type, whether the first request for the current decisions has ended."""
         self._expires_at = 0.0
 
     @property
@@ -40,16 +47,35 @@ class Subscriptions:
         """The current decisions. They expire together, which also bounds their memory."""
         now = self._system.monotonic()
         if now >= self._expires_at:
-            self._decisions, self._expires_at = {}, now + REUSE_SECONDS
+            self._decisions, self._first_requests, self._expires_at = {}, {}, now + REUSE_SECONDS
         return self._decisions
 
     def has_no_subscribers(self, attributes: Mapping[str, str]) -> bool:
         """Return whether nothing subscribes to an event's type, as is usual for functions' responses."""
         return attributes.get("type") in self.decisions and HOLDS_EVENTS not in attributes
 
-    def start_messages(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> list[AmqpMessage]:
-        """Return the messages that invoke an event's subscribers."""
-        event, headers = routable
+    @contextlib.asynccontextmanager
+    async def share_first_request(self, event_type: str) -> AsyncIterator[None]:
+        """Let events of one of the platform's types wait briefly for the first request about that type.
+
+        A shared event's responses arrive together, and each would ask only to learn that nothing subscribes.
+        """
+        has_ended = asyncio.Event()
+        first = self._first_requests.setdefault(event_type, has_ended)
+        if first is not has_ended and event_type.startswith(TYPE_PREFIX):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(REUSE_SECONDS):
+                    await first.wait()
+        try:
+            yield
+        finally:
+            has_ended.set()
+
+    def start_messages(
+        self, routable: RoutableEvent, functions: tuple[FunctionId, ...]
+    ) -> Iterator[AmqpMessage]:
+        """Yield the messages that invoke an event's subscribers."""
+        event, headers, content = routable
         traceparent, tracestate = parse_trace(headers)
         if not traceparent:
             traceparent, tracestate = parse_trace(event.attributes)
@@ -59,21 +85,20 @@ class Subscriptions:
             traceparent=traceparent,
             tracestate=tracestate,
         )
-        content, now = event_content(event), self._system.now()
-        bodies = (start_event_body(function, event.attributes, content, trace) for function in functions)
-        return [messages.start_message(body, now) for body in bodies]
+        now = self._system.now()
+        for function in functions:
+            yield messages.start_message(start_event_body(function, event.attributes, content, trace), now)
 
 
 def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:
     """Return an event, or None if the control plane must route or reject it."""
-    if len(body) > large_payloads.SHORT_BYTES:
-        return None
     try:
         event = parse_http_event(headers.items(), body)
-    except InvalidEvent:
+        if HOLDS_EVENTS in event.attributes or Chain.of(event.attributes).may_be_loop:
+            return None
+        return RoutableEvent(replace(event, body=b""), headers, event_content(event))
+    except (InvalidEvent, ValueError, RecursionError):
         return None
-    is_plain = HOLDS_EVENTS not in event.attributes and not Chain.of(event.attributes).may_be_loop
-    return RoutableEvent(event, headers) if is_plain else None
 
 
 def read_decision(

@@ -9,6 +9,7 @@ from functools import partial
 import httpx
 import pytest
 
+from automation.events.http_binding import STRUCTURED
 from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, TYPE
@@ -167,6 +168,20 @@ def test_invokes_the_subscribers_of_each_custom_event(replica, subscriber):
     eventually(lambda: sorted(subscriber.paths) == sorted(["/foreign-events", path("a"), path("b")] * 5))
     starts = [json.loads(body) for name, *_, body in subscriber.seen if not name.startswith("e-")]
     assert {(start["type"], start["correlationid"]) for start in starts} == {(START_EVENT, "order-17")}
+
+
+def test_fans_out_large_events_in_structured_mode(replica, subscriber):
+    decide(subscriber, "/foreign-events", *"abcde", reusable=False)
+    data = {"data": "x" * 400_000, "subject": "other"}
+    event = {"specversion": "1.0", "data": data, "id": "e-1", "source": "chain", "type": "order.paid"}
+
+    replica().client.post("/", json=event, headers={"content-type": STRUCTURED}).raise_for_status()
+
+    eventually(lambda: sorted(subscriber.paths) == sorted(["/foreign-events", *map(path, "abcde")]))
+    starts = [
+        (headers["content-type"], json.loads(body)["data"]) for *_, headers, body in subscriber.seen[1:]
+    ]
+    assert starts == [(STRUCTURED, data)] * 5
 
 
 def test_reuses_a_decision_briefly_and_only_for_its_origin(replica, subscriber):

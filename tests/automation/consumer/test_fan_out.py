@@ -1,0 +1,74 @@
+"""How the consumer routes a large custom event, and the responses of its many subscribers."""
+
+import asyncio
+import json
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from automation.consumer import messages
+from automation.consumer.attempts import Attempts
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.http_client import HttpResponse
+from automation.consumer.replica import Replica
+from automation.consumer.subscriptions import Subscriptions, parse_routable
+from automation.events.http_binding import STRUCTURED
+from automation.events.http_event import parse_http_event
+from automation.events.model import FunctionId
+from automation.events.outcome_events import SUCCESS
+from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
+from automation.invocations.start_events import TraceContext, start_events
+from kn_common.system import REAL
+from tests.automation.consumer.test_consumer import ROUTES, message
+
+FUNCTIONS = (FunctionId("acme", "parser"),)
+ATTRIBUTES = {
+    "specversion": "1.0",
+    "id": ',"data":',
+    "source": "chain",
+    "type": "block",
+    "correlationid": "c",
+}
+DATA = {"logs": "x" * 60_000, "data": 1, "subject": "other"}
+
+
+@pytest.mark.parametrize(
+    ("headers", "document"),
+    [
+        ({"content-type": STRUCTURED}, {"data": DATA, **ATTRIBUTES}),
+        ({f"ce-{name}": value for name, value in ATTRIBUTES.items()}, DATA),
+    ],
+)
+def test_start_event_equals_that_of_the_control_plane_and_is_routed_without_its_data(headers, document):
+    body, trace = (
+        json.dumps(document).encode(),
+        TraceContext(correlation_id="c", traceparent=None, tracestate=""),
+    )
+    (expected,) = start_events(parse_http_event(headers.items(), body), FUNCTIONS, trace)
+
+    (start,) = Subscriptions(REAL).start_messages(parse_routable(headers, body), FUNCTIONS)
+
+    assert (messages.request_headers(start), start.body) == ({"content-type": STRUCTURED}, expected.body)
+    stripped = messages.strip_data(messages.copy_for_route(start, "function", 0))
+    assert len(stripped.body) < 1000
+    assert messages.event_attributes(stripped) == messages.event_attributes(start)
+    assert messages.strip_data(unmarked := replace(start, headers={})) is unmarked
+
+
+@pytest.mark.virtual_clock
+@pytest.mark.parametrize(
+    ("headers", "seconds", "requests"),
+    [({NO_SUBSCRIBERS_HEADER: "true"}, 0.01, 1), ({}, 0.01, 20), ({NO_SUBSCRIBERS_HEADER: "true"}, 30, 20)],
+)
+async def test_simultaneous_responses_share_only_a_quick_decision_that_nothing_subscribes(
+    headers, seconds, requests
+):
+    http = Mock(request=Mock(side_effect=lambda *_: asyncio.sleep(seconds, HttpResponse(202, headers, b""))))
+    config = DispatcherConfig(queue="events", routes=ROUTES, reply_exchange="replies")
+    attempts = Attempts(Replica(Mock(), config, Mock()), http, Mock())
+    events = (message(headers={"ce-type": SUCCESS, "ce-source": f"f{number}"}) for number in range(20))
+
+    responses = await asyncio.gather(*(attempts.post(event, ROUTES.custom_events) for event in events))
+
+    assert ({response.status for response in responses}, http.request.call_count) == ({202}, requests)
