@@ -187,9 +187,10 @@ async def _welcome(session: Session, addresses: Addresses, console: Console) -> 
 async def _sync_example(example: Example, tracker: ExampleTracker, client: Client, console: Console) -> None:
     """Deploy an example if it is new or changed, once no other build is running.
 
-    Building one at a time leaves the other build slots for the user.
+    Building one at a time leaves the other build slots for the user. The first example does not wait, because
+    the next steps follow it.
     """
-    while await client.is_building():
+    while example.parser_id != _FIRST_EXAMPLE and await client.is_building():
         await asyncio.sleep(_POLL_SECONDS)
     name, step = example.parser_id, (await tracker.steps([example.folder]))[example.folder]
     if step is Step.REPORT_CONFLICT:

@@ -82,12 +82,13 @@ async def test_compiled_examples_deploy_one_at_a_time(monkeypatch):
 
 
 @pytest.mark.virtual_clock
-async def test_example_waits_for_other_builds():
-    example, platform = Example.load(commands.EXAMPLES / "hello"), mock.AsyncMock()
+@pytest.mark.parametrize(("folder", "polls"), [("block-summary", 2), ("hello", 0)])
+async def test_later_examples_wait_for_other_builds(folder, polls):
+    example, platform = Example.load(commands.EXAMPLES / folder), mock.AsyncMock()
     platform.is_building.side_effect = [True, False]
     platform.steps.return_value = {example.folder: Step.LEAVE}
     await commands._sync_example(example, platform, platform, Console(quiet=True))
-    assert [name for name, _, _ in platform.mock_calls] == ["is_building", "is_building", "steps"]
+    assert [name for name, _, _ in platform.mock_calls] == ["is_building"] * polls + ["steps"]
 
 
 @pytest.fixture
