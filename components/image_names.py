@@ -1,10 +1,12 @@
 """Compares the repositories of image references."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 DOCKER_HUB: Final = "index.docker.io"
 """The name under which Kaniko looks up Docker Hub."""
+PLATFORM_PREFIX: Final = "knative-lambda"
+"""The start of the default name of each repository of an environment."""
 
 
 def repository_of(image: str) -> str:
@@ -23,6 +25,19 @@ def normalize_prefix(prefix: str) -> str:
     """Return a registry or a path in it, in the form that `repository_of` returns."""
     host, separator, path = prefix.rstrip("/").partition("/")
     return f"{DOCKER_HUB if host == 'docker.io' else host}{separator}{path}"
+
+
+def is_granted(repository: str, paths: Sequence[str], service_repository: str) -> bool:
+    """Return whether a tenant may use a repository. `paths` are its own path, and then the shared ones.
+
+    The own path comes from an ID that a customer may have chosen. It therefore includes neither the
+    repository of the same name, nor an environment's repositories.
+    """
+    own_path, *shared = paths
+    is_reserved = repository == service_repository or f"/{PLATFORM_PREFIX}" in repository.removeprefix(
+        own_path
+    )
+    return is_under(repository, shared) or (repository.startswith(f"{own_path}/") and not is_reserved)
 
 
 def is_under(repository: str, prefixes: Iterable[str]) -> bool:

@@ -1,7 +1,7 @@
 """Decides which private images a tenant may run, or build on.
 
 The platform's registry holds the builds and cached layers of all tenants. A tenant may use only its own path
-in it, `{registry}/{tenant}/`, and the paths that the operator shares with all tenants.
+in it, and the paths that the operator shares with all tenants.
 """
 
 from collections.abc import Iterable
@@ -10,6 +10,13 @@ from automation.settings import AutomationSettings
 from automation.source import languages
 from components import image_names, naming
 from components.manifests import aws_regions
+
+
+def select_own_path(tenant: str, settings: AutomationSettings) -> str:
+    """Return the path for a tenant's private images. Older stacks have it at the top of the registry."""
+    is_nested = settings.has_defaults("v0.5") or tenant.startswith(image_names.PLATFORM_PREFIX)
+    parent = f"/{image_names.PLATFORM_PREFIX}-tenants-{settings.environment}" if is_nested else ""
+    return image_names.normalize_prefix(f"{settings.registry}{parent}/{tenant}")
 
 
 def find_problems(image: str, tenant: str, settings: AutomationSettings) -> list[str]:
@@ -21,14 +28,14 @@ def find_problems(image: str, tenant: str, settings: AutomationSettings) -> list
     if registry_path and f"/{registry_path}/" not in image.lower():
         return []
     allowed = (
-        f"{settings.registry}/{tenant}",
+        select_own_path(tenant, settings),
         *_exclude_whole_registry(settings.functions.image_sources, settings),
     )
     shared = settings.image_repository, naming.image_repository(settings.registry, settings.cache_repository)
     repository = image_names.repository_of(image)
-    if image_names.is_under(repository, map(image_names.normalize_prefix, allowed)) and not (
-        image_names.is_under(repository, map(image_names.normalize_prefix, shared))
-    ):
+    if image_names.is_granted(
+        repository, allowed, image_names.repository_of(settings.monitor_image)
+    ) and not (image_names.is_under(repository, map(image_names.normalize_prefix, shared))):
         return []
     return [
         f"spec.source.image: {image!r} is not allowed for tenant {tenant}; allowed in {settings.registry}: "
@@ -47,8 +54,7 @@ def list_private_bases(tenant: str, settings: AutomationSettings) -> tuple[str, 
     ]
     if aws_regions.cloud_from_registry_host(settings.registry):
         shared.append(f"{settings.registry}/{naming.upstream_prefix(settings.environment)}")
-    own_path = image_names.normalize_prefix(f"{settings.registry}/{tenant}")
-    return tuple(dict.fromkeys((own_path, *_exclude_whole_registry(shared, settings))))
+    return select_own_path(tenant, settings), *dict.fromkeys(_exclude_whole_registry(shared, settings))
 
 
 def _exclude_whole_registry(prefixes: Iterable[str], settings: AutomationSettings) -> list[str]:

@@ -35,6 +35,8 @@ class ProxyRules:
     """Prefix that the proxy adds to the tags of cached layers. It is unique to the tenant."""
     private_bases: tuple[str, ...]
     """Repositories and paths whose base images are pulled with credentials. The first is the tenant's."""
+    service_repository: str = ""
+    """Repository of the control plane's image, which the tenant's path never includes."""
     insecure_hosts: tuple[str, ...] = ()
     """Registries that use plain HTTP."""
 

@@ -182,5 +182,7 @@ class BuildAccess:
                 f"{repository} holds the builds of all tenants, so it cannot provide a base image; push the "
                 f"base image under {self._rules.private_bases[0]}/"
             )
-        has_credentials = image_names.is_under(repository, self._rules.private_bases)
+        has_credentials = image_names.is_granted(
+            repository, self._rules.private_bases, self._rules.service_repository
+        )
         return _Upstream(repository, self._connect(repository, has_credentials), not has_credentials)
