@@ -56,11 +56,13 @@ _SINCE_BROKER_PORT: Final = Feature(Version("0.2.0"), BROKER_PORT_NAME)
 _FALLBACK_NAMES: Final = Feature(Version("0.3.0"))
 _KEEP_WARM: Final = "scaling.keepWarmSeconds"
 _PROTOCOL: Final = "runtime.protocol"
+_SECTION_LIST: Final = "source.useFunctionYaml with a list"
 _SPEC_FIELDS: Final = {
     **dict.fromkeys(("on", "answers", "durable", "jobs"), _SINCE_DURABLE_PORT),
     **dict.fromkeys(("connections", "http", "public", "calls", "try"), _SINCE_BROKER_PORT),
     **dict.fromkeys((_KEEP_WARM, _PROTOCOL), Feature(Version("0.3.0"))),
     **dict.fromkeys(("retries", "build.noCache"), Feature(Version("0.4.0"))),
+    _SECTION_LIST: Feature(Version("0.5.0")),
 }
 
 
@@ -76,6 +78,7 @@ def require_spec_support(event: FunctionDeploy, cluster: ReplicaLister) -> None:
     values = {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}
     values[_KEEP_WARM] = event.configuration.keep_warm_seconds is not None
     values[_PROTOCOL] = event.handler and protocols.parse_setting(event.handler)[0]
+    values[_SECTION_LIST] = event.manifest_sections is not None
     values["build.noCache"] = event.no_cache
     values["retries"] = event.configuration.retry_attempts or event.configuration.retry_errors
     used = (name for name in _SPEC_FIELDS if values[name])

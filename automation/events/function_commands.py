@@ -164,7 +164,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         application=_parse_application(section(fields, "application")) if fields.has("application") else None,
         managed_by=fields.text("managed_by", syntax=function_ids.NAME) or "",
         ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
-        manifest_overrides=fields.data if source.flag("use_function_yaml") else None,
+        manifest_overrides=fields.data if source.value("use_function_yaml") not in (None, False) else None,
+        manifest_sections=_parse_manifest_sections(source),
     )
     if layers and event.manifest_overrides:
         fields.add_problem("layers", "cannot be combined with spec.source.useFunctionYaml; remove one")
@@ -178,6 +179,21 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         event = replace(event, upgrade=replace(event.upgrade, runtime=version or ""))
     fields.problems[:] = [aliases.use_written_name(problem, written.data) for problem in fields.problems]
     return event
+
+
+def _parse_manifest_sections(source: Fields) -> tuple[str, ...] | None:
+    value, path = source.value("use_function_yaml"), source.path("use_function_yaml")
+    if value is None or isinstance(value, bool):
+        return None
+    if not (isinstance(value, list) and all(isinstance(name, str) for name in value)):
+        source.reject(path, value, "true, false or a list of sections")
+        return ()
+    known = sorted({*map(aliases.to_documented_name, (*_SECTIONS, aliases.ALLOW_LOOP))} - {"source"})
+    names = tuple(map(aliases.to_documented_name, value))
+    for name in names:
+        if name not in known:
+            source.reject(path, name, ", ".join(known))
+    return names
 
 
 def _reject_settings_of_upgrade(fields: Fields, spec: Fields, runtime: Fields) -> None:

@@ -13,11 +13,13 @@ from typing import Any, Final
 from automation.events.field_readers import Fields
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import Syntax
+from automation.events.types import LEGACY_TYPE_PREFIX
 from components import naming, stages
 
 _NEWER_SOURCE: Final = re.compile(r"io\.knative\.lambda/[^/]+/([^/]+)/([^/]+)")
 _PARSER_SOURCE: Final = re.compile(r"network\.notifi\.parsers\.([^.]+)\.(.+)")
 _LEGACY_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
+_START_EVENT: Final = f"{LEGACY_TYPE_PREFIX}parser.start"
 
 TENANT_ATTRIBUTE: Final = "thirdpartyid"
 """Extension attribute that names an event's tenant if its source does not."""
@@ -108,7 +110,10 @@ def tenant_of(attributes: Mapping[str, Any]) -> str:
     explicit, source = attributes.get(TENANT_ATTRIBUTE), str(attributes.get("source", ""))
     if explicit:
         return str(explicit)
-    match = _NEWER_SOURCE.fullmatch(source) or _PARSER_SOURCE.fullmatch(source)
+    match = _NEWER_SOURCE.fullmatch(source)
+    # A start event's source ends with the whole ID, so that of `parsers.shop.x` does not belong to `shop`.
+    if attributes.get("type") != _START_EVENT:
+        match = match or _PARSER_SOURCE.fullmatch(source)
     match = match or _LEGACY_SOURCE.fullmatch(source)
     return match[1] if match else ""
 

@@ -475,6 +475,8 @@ class FunctionDeploy:
     """The value for `Spec.is_preview`. Senders cannot set it."""
     manifest_overrides: Mapping[str, Any] | None = None
     """The event's data, if it asks for the function.yaml in its code. Its `spec` overrides that file."""
+    manifest_sections: tuple[str, ...] | None = None
+    """The documented names of the sections that this file may have. None allows all."""
 
     @property
     def promotes_stored_code(self) -> bool:

@@ -5,13 +5,16 @@ its source, it can reference only its tenant's Secrets, and the event's settings
 """
 
 import contextlib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import yaml
 
 from automation.errors import InvalidEvent
 from automation.events import parser
+from automation.events.field_readers import validation_error
+from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import FunctionDeploy
 from automation.functions.admission import foreign_secret_problems
 from automation.source import monorepos
@@ -48,10 +51,10 @@ def apply_manifest(event: FunctionDeploy, files: Code) -> tuple[FunctionDeploy, 
         if value
     ]
     try:
+        if event.manifest_sections is not None:
+            _require_listed_sections(spec, event.manifest_sections)
         merged = parser.parse_deployment(event, {**data, "spec": apply_override(spec, data["spec"])})
-        from_file = (each for each in merged.configuration.secrets if each not in event.configuration.secrets)
-        if problems := foreign_secret_problems(from_file, function.third_party_id):
-            raise InvalidEvent(problems[0], details=tuple(problems))
+        _check_secrets(event, merged)
     except InvalidEvent as error:
         located = tuple(
             manifest.describe_problem(manifest.locate(text.partition(":")[0].removeprefix("spec.")), text)
@@ -59,6 +62,31 @@ def apply_manifest(event: FunctionDeploy, files: Code) -> tuple[FunctionDeploy, 
         )
         raise InvalidEvent(located[0], details=located) from error
     return merged, [*notes, *describe_ignored_keys(manifest)]
+
+
+def _require_listed_sections(spec: Mapping[str, Any], allowed: Sequence[str]) -> None:
+    """Raise InvalidEvent, with a message for the file's author, if the file sets anything else."""
+    problems = [
+        f"spec.{name[:64]}: cannot be set here; allowed: {', '.join(allowed) or 'none'}; remove it"
+        for name, value in spec.items()
+        if value is not None and to_documented_name(name) not in allowed
+    ]
+    if problems:
+        raise validation_error(problems)
+
+
+def _check_secrets(event: FunctionDeploy, merged: FunctionDeploy) -> None:
+    """Raise InvalidEvent if the file names a Secret that it may not use."""
+    from_file = [each for each in merged.configuration.secrets if each not in event.configuration.secrets]
+    if event.manifest_sections is None:
+        problems = foreign_secret_problems(from_file, event.function.third_party_id)
+    else:  # A reference would bypass the section `secrets`, and could match a Secret of the operator.
+        named = (each.name for each in from_file if each.secret)
+        problems = [
+            f"spec.env: {name} cannot name a Secret here; give it a value, or remove it" for name in named
+        ]
+    if problems:
+        raise validation_error(problems)
 
 
 def _is_too_complex(content: bytes) -> bool:

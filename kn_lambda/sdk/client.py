@@ -6,7 +6,7 @@ import math
 import os
 import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, TypeVar, cast
@@ -22,12 +22,14 @@ from kn_lambda.api.transport import (
     build_path,
     function_path,
 )
+from kn_lambda.platform_code import import_privately
 from kn_lambda.redaction import register_token
 from kn_lambda.sdk import archives
 from kn_lambda.sdk.errors import (
     DeploymentFailed,
     InvalidRequest,
     InvocationFailed,
+    NotFound,
     Pending,
     Unavailable,
     translate_errors,
@@ -37,7 +39,6 @@ _PRODUCTION: Final = "production"
 _WAIT_SECONDS: Final = 900.0
 _MAX_POLL_SECONDS: Final = 30
 _MAX_PAGE_SIZE: Final = 100
-_PLATFORM_TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 _SECRETS_IN_PROGRESS: Final = ("applying", "restarting", "restoring")
 _ID: Final = re.compile(r"(?!.*\.\.)[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 
@@ -84,7 +85,7 @@ class Client:
         code: str | Mapping[str, str | bytes] | bytes | os.PathLike[str],
         *,
         spec: Mapping[str, Any] | None = None,
-        use_function_yaml: bool = False,
+        use_function_yaml: bool | Collection[str] = False,
         stage: str = _PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> Deployment:
@@ -92,6 +93,7 @@ class Client:
 
         `code` is a Python handler's source, files by path, an archive, or the Path of an archive or a folder.
         `spec` and `use_function_yaml` replace all settings. Without them, the function keeps its settings.
+        `use_function_yaml` can list the sections that the file may have.
         """
         function = _qualify_name(name, stage)
         archive = archives.pack({"handler.py": code} if isinstance(code, str) else code)
@@ -106,7 +108,7 @@ class Client:
         from_stage: str,
         revision: int | None = None,
         spec: Mapping[str, Any] | None = None,
-        use_function_yaml: bool = False,
+        use_function_yaml: bool | Collection[str] = False,
         stage: str = _PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> Deployment:
@@ -163,12 +165,11 @@ class Client:
         allow_no_subscribers: bool = False,
     ) -> PublishedEvent:
         """Publish an event to a tenant's subscribers. With `tenant=None`, a shared source reaches all."""
-        if type.startswith(_PLATFORM_TYPES):
-            raise InvalidRequest(f"the type {type!r} belongs to the platform; use a type such as order.paid")
         if tenant is None and stage != _PRODUCTION:
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
         tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
         event = build_event(type, data, id=id, thirdpartyid=tenant_id) | {"source": source}
+        _require_custom_event(event)
         if allow_no_subscribers:
             event["allownosubscribers"] = True
         reply = self._request("POST", "/events", event, repeatable=False).json()
@@ -200,10 +201,19 @@ class Client:
             query["continue"] = page["continue"]
         return _to_plain(runs)
 
-    @translate_errors()
-    def get_run(self, id: str) -> dict[str, Any]:
-        """Return a run with its event and its result."""
-        return _to_plain(self._transport.get(build_path("runs", id)))
+    def get_run(self, id: str, *, tenant: str | None = None) -> dict[str, Any]:
+        """Return a run with its event and its result. With `tenant`, it finds only that tenant's runs."""
+        owner = tenant if tenant is None else _check_id(tenant)
+        try:
+            with translate_errors():
+                run = self._transport.get(build_path("runs", id))
+            if owner in (None, run["third_party_id"].partition("..")[0]):
+                return _to_plain(run)
+        except NotFound:
+            if owner is None:
+                raise
+        # A customer must not learn whether another one has this run.
+        raise NotFound(f"tenant {owner} has no run {id[:100]!r}", status=404, code="not_found")
 
     @translate_errors()
     def set_secrets(
@@ -291,16 +301,22 @@ class Client:
         function: str,
         source: dict[str, Any],
         spec: Mapping[str, Any] | None,
-        use_function_yaml: bool,
+        use_function_yaml: bool | Collection[str],
         timeout: float,
     ) -> Deployment:
         if spec and "source" in spec:
             raise InvalidRequest(
                 "spec.source is not allowed, because the arguments select the code; remove it"
             )
-        if use_function_yaml:
+        if use_function_yaml and isinstance(use_function_yaml, str):
+            raise InvalidRequest(
+                f"invalid use_function_yaml {use_function_yaml!r}; allowed: True, or a list such as ['env']"
+            )
+        if isinstance(use_function_yaml, Collection):
+            source["useFunctionYaml"] = sorted(use_function_yaml)
+        elif use_function_yaml:
             source["useFunctionYaml"] = True
-        command = "service.update" if spec is None and not use_function_yaml else "function.deploy"
+        command = "service.update" if spec is None and "useFunctionYaml" not in source else "function.deploy"
         with translate_errors(DeploymentFailed):
             reply = self._send_command(command, function, {"spec": {**(spec or {}), "source": source}})
         return self._follow(function, reply, timeout)
@@ -353,6 +369,19 @@ def _poll(timeout: float) -> Iterator[float]:
         if time.monotonic() >= deadline:
             return
         time.sleep(max(0.0, min(started_at + 1, deadline) - time.monotonic()))
+
+
+def _require_custom_event(event: Mapping[str, Any]) -> None:
+    """Reject an event that any part of the platform could read as a command."""
+    rules = import_privately("automation.events.event_rules")
+    try:
+        event_type = rules.check_attributes(event.items())["type"]
+    except rules.RuleViolation as error:
+        raise InvalidRequest(str(error)) from None
+    if rules.PLATFORM_TYPE.match(event_type):
+        raise InvalidRequest(
+            f"the type {event_type!r} belongs to the platform; use a type such as order.paid"
+        )
 
 
 def _check_id(text: str) -> str:

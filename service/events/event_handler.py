@@ -36,6 +36,7 @@ from automation.ports import NULL_TRACER, Span, Tracer
 from components import stages
 from service.config.settings import AppSettings
 from service.events.event_quota import EventQuota
+from service.events.tenant_events import confine_event
 from service.http.cloudevents import (
     IncomingEvent,
     encode_reply,
@@ -210,6 +211,8 @@ class CloudEventHandler:
             event = self._restrict_event(event, context.tenant)
         elif isinstance(event, BuildStart) and incoming.is_from_operator:
             event = replace(event, may_read_shared=True)
+        if incoming.tenant_id and not (context.is_from_broker or is_replay):
+            event = confine_event(event, incoming.tenant_id)
         context.describe(event)
         if context.tenant and not meta.batch:
             tenant_id = _charged_tenant(context.tenant, [event])

@@ -1,4 +1,4 @@
-"""Restricts the events that a tenant's credential may send.
+"""Restricts the events that a tenant's credential may send, and those that anyone sends for a tenant.
 
 The checks read only the event and the settings. An event that waits for approval therefore still names only
 the tenant's own code, images and Secrets when someone else approves it.
@@ -68,6 +68,23 @@ def restrict_event(
             problems += foreign_secret_problems(list_secret_variables(event), event.function.third_party_id)
         if problems:
             raise AccessDenied(problems[0], details=tuple(problems))
+    return event
+
+
+def confine_event(event: Event, tenant_id: str) -> Event:
+    """Return an event with `thirdpartyid` if it concerns only that tenant and stage. Raises PlatformError.
+
+    A backend sets the attribute, and may take the type and the data from its customer.
+    """
+    if isinstance(event, CustomEvent):
+        attributes = {**event.attributes, TENANT_ATTRIBUTE: tenant_id}
+        check_tenant_event(attributes.items())  # No later hop may read it as a command.
+        return replace(event, attributes=attributes)
+    if event.function and event.function.third_party_id != tenant_id:
+        raise AccessDenied(
+            f"{TENANT_ATTRIBUTE} is {format_value(tenant_id)}, but the event is for {event.function}; "
+            f"allowed: functions of that tenant and stage; correct the function or {TENANT_ATTRIBUTE}"
+        )
     return event
 
 

@@ -28,6 +28,7 @@ from cloudevents.core.v1.event import CloudEvent
 from automation.errors import InvalidEvent
 from automation.events.encoding import to_binary_headers
 from automation.events.field_readers import header_attributes, header_text, validation_error
+from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, media_type
 from automation.events.model import Event, EventMeta, Reply
 from automation.events.parser import is_custom_type, parse, parse_custom_event
@@ -79,7 +80,7 @@ def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     problems = _duplicate_headers(fields) if len(by_name) < len(fields) else []
     if _check_content_type(by_name, problems).startswith("application/cloudevents"):
         with _collect_problems(problems, "body"):
-            received = _decode_structured(strict_json.loads(body), "structured")
+            received = _decode_structured(strict_json.loads(body), "structured", by_name)
     else:
         data = None
         with _collect_problems(problems, "data"):
@@ -121,20 +122,20 @@ def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Receiv
     Raises InvalidEvent if the batch itself is invalid.
     """
     problems: list[str] = []
-    _check_content_type(dict(headers), problems)
+    _check_content_type(by_name := dict(headers), problems)
     with _collect_problems(problems, "body"):
         documents = strict_json.loads(body)
         if not isinstance(documents, list) or len(documents) > MAX_BATCH:
             raise InvalidJson(f"a batch must be a JSON array of at most {MAX_BATCH} structured events")
     if problems:
         raise validation_error(problems)
-    return [_decode_batch_item(document) for document in documents]
+    return [_decode_batch_item(document, by_name) for document in documents]
 
 
-def _decode_batch_item(document: Any) -> Received | InvalidEvent:
+def _decode_batch_item(document: Any, headers: Mapping[str, str]) -> Received | InvalidEvent:
     problems: list[str] = []
     with _collect_problems(problems, "body"):
-        return _decode_structured(document, "batch")
+        return _decode_structured(document, "batch", headers)
     return validation_error(problems)  # type: ignore[unreachable] # it is, after an error
 
 
@@ -145,13 +146,17 @@ def _decode_binary(headers: Mapping[str, str], data: Any) -> Received:
     return Received(_validate_attributes(attributes), data, "binary")
 
 
-def _decode_structured(document: Any, mode: Mode) -> Received:
+def _decode_structured(document: Any, mode: Mode, headers: Mapping[str, str]) -> Received:
     """Decode the event in a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
         raise InvalidJson("a structured event must be a JSON object")
     payload = _pop_payload(document)
     attributes = {name: value for name, value in document.items() if value is not None}
     _check_values(attributes)
+    # A sender in binary mode may pass on a customer's content type, which makes the data an event.
+    tenant_id = header_attributes(headers).get(TENANT_ATTRIBUTE)
+    if tenant_id and attributes.setdefault(TENANT_ATTRIBUTE, tenant_id) != tenant_id:
+        raise InvalidJson(f"{TENANT_ATTRIBUTE} differs from the header of that name; send only one of them")
     return Received(_validate_attributes(attributes), payload, mode)
 
 
@@ -275,6 +280,8 @@ class IncomingEvent:
     """The typed event, or the error with its problems."""
     is_from_operator: bool = False
     """Whether its original sender may act for every tenant."""
+    tenant_id: str = ""
+    """The value of `thirdpartyid`."""
 
 
 def read(headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext) -> IncomingEvent:
@@ -320,6 +327,9 @@ def parse_received(received: Received, context: RequestContext) -> IncomingEvent
     parser = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     try:
         event = parser(received.attributes, received.data, **event_context.ids)
-        return IncomingEvent(attributes, received.mode, event, is_from_operator=not context.tenant)
+        tenant_id = str(received.attributes.get(TENANT_ATTRIBUTE, ""))
+        return IncomingEvent(
+            attributes, received.mode, event, is_from_operator=not context.tenant, tenant_id=tenant_id
+        )
     except InvalidEvent as error:
         return IncomingEvent(attributes, received.mode, error)

@@ -71,6 +71,9 @@ def promote_fail_and_roll_back(client, tenant, name):
     eventually(lambda: any("parsing 77" in line["text"] for line in client.get_logs(name)))
     [run] = eventually(lambda: client.list_runs(name, limit=1))
     assert client.get_run(run["id"])["third_party_id"] == tenant
+    assert client.get_run(run["id"], tenant=tenant)["id"] == run["id"]
+    with pytest.raises(NotFound, match="has no run"):
+        client.get_run(run["id"], tenant=tenant[:-1])
     assert [usage["tenant"] for usage in client.get_usage(tenant)["tenants"]] == [tenant]
     client.delete(name, stage="test")
     assert client.delete_tenant(tenant, dry_run=True)["functions"] == [name]

@@ -60,7 +60,8 @@ class Platform(RestHarness):
                 digest = hashlib.sha256(build.job_name.encode()).hexdigest()
                 self.destination.pushed[build.image] = f"sha256:{digest}"
                 result = {"image_uri": build.image, "job_name": build.job_name, "scan": scan}
-                self.do(BuildComplete(meta=self.meta("build.complete"), function=function, **result))
+                meta = replace(self.meta("build.complete"), is_verified_result=True)
+                self.do(BuildComplete(meta=meta, function=function, **result))
             while (rollout := self.parts.state(function).rollout) and rollout.is_starting:
                 self.ready(function)
 

@@ -22,6 +22,11 @@ _LOOP_NAMES: Final = (*spellings(ALLOW_LOOP), *spellings("may_circle"))
 _SECTION_PATH: Final = re.compile(r"(?P<parent>\s*(?:spec|layers\.\w+)\.)(?P<name>\w+)")
 
 
+def to_documented_name(section: str) -> str:
+    """Return the name that the manual uses for a section of `spec`, given any of its names."""
+    return spellings(DOCUMENTED_NAMES.get(section, section))[-1]
+
+
 def to_wire_names(spec: Fields) -> dict[str, Any]:
     """Return a spec that has only wire names. A field that is set under two of its names is a problem."""
     translated = dict(spec.data)
