@@ -23,7 +23,6 @@ _LOCAL_DEFAULTS: Final = {
     "environment": ENVIRONMENT,
     "serviceConsole": "true",
     "driftChecksPerMinute": "0",
-    "storageExpiry": "true",
 }
 _EMULATED_GROUPS: Final = {"registry", "scan", "storage"}
 _EMULATED_KEYS: Final = {

@@ -241,6 +241,6 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
             tenant_prefix = "" if "/" in current else f"{default_tenant}/"
             yield from (
                 (name_of(item).removeprefix(tenant_prefix), item["phase"])
-                for item in islice(all_functions(service), _MAX_FUNCTIONS)
+                for item in islice(all_functions(service, on_unreadable=lambda name: None), _MAX_FUNCTIONS)
                 if service.is_in_stage(item)
             )

@@ -129,7 +129,7 @@ async def test_unreadable_record_stops_only_the_decisions_of_its_tenant(part, wo
         assert "cannot read the record of acme..qa/app" in error_text(response, 500)
     assert world.list_keys() == before
 
-    for path in ("/functions", "/stages", "/tenants", "/console/", "/console/stages"):
+    for path in ("/functions", "/stages", "/tenants", "/console", "/console/stages"):
         assert (await world.api.get(path)).status_code == 200, path
     assert "unreadable" not in await world.api.json("/functions?third_party_id=acme-qa")
     assert (await world.api.delete("/tenants/acme-qa/secrets/KEY")).is_success
