@@ -8,11 +8,11 @@ import datetime
 import random
 import threading
 import time
-import uuid
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any, Final, Protocol
+from uuid import UUID, uuid4
 
 
 class Lock(AbstractContextManager[Any], Protocol):
@@ -86,9 +86,9 @@ class System:
         """Block the calling thread."""
         time.sleep(seconds)
 
-    def uuid(self) -> uuid.UUID:
+    def uuid(self) -> UUID:
         """Return a random UUID."""
-        return uuid.uuid4()
+        return uuid4()
 
     def lock(self) -> Lock:
         """Return a new mutex."""

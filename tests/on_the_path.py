@@ -3,12 +3,17 @@
 import functools
 import os
 import re
+import shlex
 import shutil
 import subprocess
+import sys
 from importlib.metadata import version
 
 import pytest
 from packaging.version import Version
+
+PYTHON_SHEBANG = f"#!/bin/sh\n'''exec' {shlex.quote(sys.executable)} \"$0\" \"$@\"\n' '''"
+"""Starts a script with this interpreter. A plain shebang cannot have a space in its path."""
 
 
 def needs(*programs: str) -> pytest.MarkDecorator:

@@ -4,6 +4,7 @@ Keys are `/`-separated paths, relative to the backend's root. `stack_files` defi
 so a new backend only has to implement this protocol.
 """
 
+import builtins
 from collections.abc import Iterator, Sequence
 from typing import Protocol, runtime_checkable
 
@@ -50,7 +51,7 @@ class Backend(Protocol):
     def delete(self, key: str) -> None:
         """Delete a file. Succeeds if it does not exist."""
 
-    def list(self, folder: str) -> list[str]:
+    def list(self, folder: str) -> builtins.list[str]:
         """Return the sorted names directly in a folder. A missing folder is empty."""
 
     def pages(

@@ -1,5 +1,6 @@
 """The state backend for a local folder."""
 
+import builtins
 import contextlib
 import errno
 import fcntl
@@ -127,7 +128,7 @@ class FileBackend:
             _unlink(self._path(key))
             _unlink(self._path(key + ATTRS_SUFFIX))
 
-    def list(self, folder: str) -> list[str]:
+    def list(self, folder: str) -> builtins.list[str]:
         """Return the names of files and folders directly in a folder."""
         with self._translate_errors("list", folder):
             try:

@@ -5,6 +5,7 @@ readers see a write as soon as S3 has confirmed it. This module imports boto3, s
 imports it only for s3:// URLs.
 """
 
+import builtins
 import contextlib
 import datetime
 import email.utils
@@ -260,7 +261,7 @@ class S3Backend:
         with self._translate_errors("delete", key):
             self._s3.delete(self._address.bucket, self._key(key))
 
-    def list(self, folder: str) -> list[str]:
+    def list(self, folder: str) -> builtins.list[str]:
         """Return the names of objects and common prefixes directly under a prefix."""
         with self._translate_errors("list", folder):
             return sorted(self._s3.names(self._address.bucket, f"{self._key(folder)}/"))

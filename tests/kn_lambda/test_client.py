@@ -2,7 +2,6 @@
 
 import contextlib
 import socket
-import sys
 import threading
 from unittest.mock import Mock
 
@@ -28,6 +27,7 @@ from tests.kn_lambda.cli_helpers import (
     stream,
     write_files,
 )
+from tests.on_the_path import PYTHON_SHEBANG
 
 DONE, END = json_response(status="done"), stream(end={})
 RETRY_NOW, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
@@ -232,7 +232,7 @@ def test_no_proxy_names_hosts_and_networks(url, exempt, is_direct, proxy, monkey
 
 
 IN_A_CLUSTER = Settings(kube={"context": "kind"})
-KUBECTL = f"""#!{sys.executable}
+KUBECTL = f"""{PYTHON_SHEBANG}
 import http.server, os, sys
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):

@@ -5,7 +5,6 @@ import json
 import os
 import ssl
 import stat
-import sys
 import time
 from pathlib import Path
 
@@ -20,6 +19,7 @@ from kn_common.kubernetes_client.kubeconfig import (
 )
 from kn_common.kubernetes_client.rest import Client
 from tests.kubernetes_client.conftest import CONFIG
+from tests.on_the_path import PYTHON_SHEBANG
 from tests.tinyserver import Response, TinyServer
 
 TEXT = json.dumps(CONFIG)
@@ -104,7 +104,7 @@ def exec_client(server, tmp_path, **status):
     plugin, runs = tmp_path / "plugin", tmp_path / "runs"
     credential = {"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status}
     plugin.write_text(
-        f"#!{sys.executable}\n"
+        f"{PYTHON_SHEBANG}\n"
         f"runs = open({str(runs)!r}, 'a+')\n"
         "runs.write('x'); runs.seek(0)\n"
         f"print({json.dumps(credential)!r}.replace('RUN', str(len(runs.read()))))\n"

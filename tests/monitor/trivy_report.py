@@ -5,8 +5,9 @@ trivy.dev, docs/supply-chain/sbom (CycloneDX).
 """
 
 import json
-import sys
 from pathlib import Path
+
+from tests.on_the_path import PYTHON_SHEBANG
 
 
 def vulnerability(id="CVE-2024-0001", severity="HIGH", fixed="", package="openssl", installed="3.0.1"):
@@ -25,7 +26,7 @@ SBOM = {"bomFormat": "CycloneDX", "components": [{"type": "library", "name": "se
 
 
 _PROGRAM = """\
-#!{python}
+{shebang}
 import sys
 arguments = dict(zip(sys.argv, sys.argv[1:]))
 open({log!r}, "a").write(" ".join(sys.argv[1:]) + "\\n")
@@ -42,6 +43,6 @@ def install_fake_trivy(folder: Path, scan_report: dict, code: int = 0) -> Path:
     """Install a fake `trivy` that writes these reports, and return the path of its call log."""
     reports = {"json": json.dumps(scan_report), "cyclonedx": json.dumps(SBOM)}
     calls, program = folder / "calls", folder / "trivy"
-    program.write_text(_PROGRAM.format(python=sys.executable, log=str(calls), reports=reports, code=code))
+    program.write_text(_PROGRAM.format(shebang=PYTHON_SHEBANG, log=str(calls), reports=reports, code=code))
     program.chmod(0o755)
     return calls

@@ -1,5 +1,6 @@
 """Readiness rules by kind. They read related objects through a `Lookup`."""
 
+import builtins
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -31,7 +32,7 @@ def unready(*reasons: str) -> Readiness:
 class Lookup(Protocol):
     """Reads related objects in the object's namespace."""
 
-    def list(self, api_version: str, kind: str, labels: str = "") -> list[Json]:
+    def list(self, api_version: str, kind: str, labels: str = "") -> builtins.list[Json]:
         """Return the objects of a kind with these labels (`a=b,c=d`)."""
 
     def get(self, api_version: str, kind: str, name: str) -> Json | None:

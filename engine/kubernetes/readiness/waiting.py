@@ -4,6 +4,7 @@
 turns waiting off.
 """
 
+import builtins
 import os
 import time
 from typing import Any
@@ -190,7 +191,7 @@ class _ClusterLookup:
         self._cluster = cluster
         self._namespace = namespace
 
-    def list(self, api_version: str, kind: str, labels: str = "") -> list[Json]:
+    def list(self, api_version: str, kind: str, labels: str = "") -> builtins.list[Json]:
         resolved = self._cluster.kind(api_version, kind)
         if resolved is None:
             return []
@@ -215,7 +216,7 @@ class _ClusterLookup:
 class _EmptyLookup:
     """A lookup without any objects."""
 
-    def list(self, api_version: str, kind: str, labels: str = "") -> list[Json]:
+    def list(self, api_version: str, kind: str, labels: str = "") -> builtins.list[Json]:
         return []
 
     def get(self, api_version: str, kind: str, name: str) -> Json | None:

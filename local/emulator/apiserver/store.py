@@ -17,6 +17,7 @@ Departures from a real server:
 - the server never splits lists into chunks
 """
 
+import builtins
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -85,7 +86,7 @@ class Store:
 
     def list(
         self, kind: Kind, namespace: str | None = None, *, labels: str = "", fields: str = ""
-    ) -> list[Json]:
+    ) -> builtins.list[Json]:
         """Return the selected objects, sorted by name."""
         return self.storage.select(kind, compile_selectors(namespace, labels, fields))
 
