@@ -4,6 +4,7 @@ public_signatures.txt lists the signatures of all releases. `name=` is a paramet
 or remove a line. To add those of a new release, run `python -m tests.test_public_signatures`.
 """
 
+import enum
 import importlib
 import inspect
 import pkgutil
@@ -32,6 +33,8 @@ def describe(function):
 
 def find_breaks(released, function):
     """Return the ways in which calls written for the released parameters now fail."""
+    if isinstance(function, enum.EnumType):  # Its signature is Python's own, and changed in 3.12.
+        return []
     current = describe(function)
 
     def names(words):
