@@ -73,5 +73,5 @@ class Ingress:
             return
         else:  # A source that looks like a tenant's may be shared.
             tenant = attributes.get(TENANT_ATTRIBUTE, "")
-        if not self._replica.outcomes.has_room(stages.owner_of(tenant)):
+        if not self._replica.outcomes.admit(stages.owner_of(tenant)):
             raise Saturated("too many outcomes are waiting for the receiver of callbacks; retry later")

@@ -110,7 +110,7 @@ class Outbox:
         info = await self.parse(
             parsed_bytes, partial(describe, most_replays=replica.config.most_replays), stored
         )
-        is_refused = info.is_overflow and tenant is not None and replica.outcomes.is_refused(tenant)
+        is_refused = info.is_overflow and tenant is not None and replica.outcomes.is_overflow_refused(tenant)
         is_discarded = replica.shares.should_discard(info, is_tenant_refused=is_refused)
         await reply(is_discarded)
         if destination.route == FUNCTION and replica.config.reply_exchange:

@@ -28,12 +28,16 @@ MAX_OUTAGE_SECONDS: Final = 24 * 3600.0
 _ISOLATION_SECONDS: Final = 60.0
 """Longer than the longest backoff, so that every retry finds its tenant isolated."""
 _MIN_SLOTS: Final = 2
+_LASTING_OUTAGE_SECONDS: Final = 2.0
+"""The first failure of a refused outcome also looks like an outage."""
+_PROBE_SECONDS: Final = 60.0
 
 
 @dataclass
 class _Isolation:
     ends_at: float = 0.0
     refused_until: float = 0.0
+    recovering_until: float = 0.0
     outage_started_at: float | None = None
 
 
@@ -46,6 +50,7 @@ class OutcomeRetries:
         self._system = system
         self._isolations: dict[str, _Isolation] = {}
         """By tenant, in the order in which they end."""
+        self._probe_at: float | None = None
 
     def find_subscriber(self, tenant: str) -> Subscriber | None:
         """Return the subscriber for a tenant's outcomes, if the tenant is isolated."""
@@ -69,25 +74,47 @@ class OutcomeRetries:
             return 0
         if isolation.outage_started_at is None:
             isolation.outage_started_at = now
+        elif now - isolation.outage_started_at >= _LASTING_OUTAGE_SECONDS:
+            isolation.refused_until, isolation.recovering_until = 0.0, isolation.ends_at
         first_waits = (now - isolation.outage_started_at) / (self._config.first_wait_seconds or 1)
         return int(1 + first_waits).bit_length()
 
-    def is_refused(self, tenant: str) -> bool:
+    def is_overflow_refused(self, tenant: str) -> bool:
+        """Return whether refusals have filled a tenant's backlog, rather than a recent outage."""
+        isolation = self._find(tenant)
+        return (
+            isolation is not None
+            and isolation.recovering_until <= self._system.monotonic() < isolation.refused_until
+        )
+
+    def admit(self, tenant: str) -> bool:
+        """Return whether to accept an event that can invoke a tenant's functions or, without one, anyone's.
+
+        One of the latter passes each minute. Only its outcomes can show that the receiver works, and that the
+        waiting ones are refused.
+        """
+        has_room, now = self._has_room(tenant), self._system.monotonic()
+        if has_room or tenant:
+            return has_room
+        if self._probe_at is None:
+            self._probe_at = now + _PROBE_SECONDS
+        elif now >= self._probe_at:
+            self._probe_at = None
+        return self._probe_at is None
+
+    def _is_refused(self, tenant: str) -> bool:
         """Return whether a working receiver has recently refused one of a tenant's outcomes."""
         isolation = self._find(tenant)
         return isolation is not None and self._system.monotonic() < isolation.refused_until
 
-    def has_room(self, tenant: str) -> bool:
-        """Return whether the outcomes of a new event could wait. Without a tenant, they may be anyone's.
-
-        Refused outcomes do not count, because they must not stop the events that all tenants share.
-        """
+    def _has_room(self, tenant: str) -> bool:
+        """Refused outcomes do not count, because they must not stop the events that all tenants share."""
         if any(self._backlogs.is_full(f"{COMMANDS}/{event_type}") for event_type in RESPONSES):
             return False
         backlogs = self._backlogs.isolated_outcomes
-        if tenant and (tenant not in backlogs or self.is_refused(tenant)):
+        if tenant and (tenant not in backlogs or self._is_refused(tenant)):
             return True
-        waiting = [backlog for owner, backlog in backlogs.items() if not self.is_refused(owner)]
+        waiting = [backlog for owner, backlog in backlogs.items() if not self._is_refused(owner)]
         is_long = sum(backlog.size_bytes for backlog in waiting) >= FULL_SHARE * self._config.backlog_bytes
         return not (is_long or any(backlog.is_full for backlog in waiting))
 

@@ -119,3 +119,25 @@ async def test_senders_get_429_once_waiting_outcomes_add_up_to_a_backlog(attribu
     await ingress.publish(event, is_accepted=not is_accepted)
 
     replica.publisher.publish.assert_awaited_once()
+
+
+async def test_one_shared_event_a_minute_tests_the_receiver():
+    replica, admitted = create_replica(OUTCOME_ROUTES, AsyncMock()), []
+    replica.backlogs.replace([Backlog(subscriber=Subscriber("outcomes:acme"), is_full=True)])
+
+    for _ in range(4):
+        admitted.append(replica.outcomes.admit(""))
+        await asyncio.sleep(31)
+
+    assert admitted == [False, False, True, False]
+
+
+async def test_overflow_of_an_outage_is_kept_although_its_tenant_has_refusals():
+    outcomes, is_refused = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes, []
+
+    for seconds, status in ((0, 409), (1, 503), (3, 503), (31, 409), (31, 409)):
+        await asyncio.sleep(seconds)
+        outcomes.record_failure("acme", status)
+        is_refused.append(outcomes.is_overflow_refused("acme"))
+
+    assert is_refused == [True, True, False, False, True]
