@@ -86,7 +86,7 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.status import health_alerts, schedules
-from automation.tenants import deletion, suspension
+from automation.tenants import deletion, stored_data, suspension
 from components import naming
 from components.delivery_modes import AMQP
 from components.manifests import registry_garbage, storage_volume
@@ -336,6 +336,8 @@ def create_retention_tasks(deps: Dependencies) -> Iterator[PeriodicTask]:
         plans=deps.plans,
         secret_changes=deps.secret_changes,
         revision_code=deps.revision_code,
+        identify=deps.names.identify,
+        find_tenant_keys=partial(stored_data.find_keys, deps.objects),
     )
     expired = expiry.ObjectExpiry(
         settings=storage,

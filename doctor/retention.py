@@ -30,7 +30,8 @@ def check_expiry(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Fi
             State.NOTE,
             f"nothing deletes {', '.join(naming.EXPIRING)} in the bucket {variables['S3_TMP_BUCKET']}, "
             "unless you have added lifecycle rules",
-            "to delete them after storageContextDays: python -m engine config set storageExpiry true",
+            "to delete them after storageContextDays, if only this environment uses the bucket: "
+            "python -m engine config set storageExpiry true",
         )
 
 

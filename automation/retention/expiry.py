@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import takewhile
 from typing import Final, Protocol
 
+from automation.errors import DependencyUnavailable
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.ports import DeploymentEngine
@@ -108,13 +109,17 @@ class ObjectExpiry:
                 if holds.include(key):
                     if modified < now - self._retention / 2:
                         self._objects.renew(key)
-                elif deletes and modified < cutoff:
+                elif deletes and modified < cutoff and key not in holds.undecided:
                     count += self._objects.delete_if_older(key, cutoff)
         for key, modified in takewhile(lambda _: not should_stop(), copies.items()):
-            if modified < cutoff and not holds.include_build(key):
+            if modified < cutoff and not holds.include_build(key) and key not in holds.undecided:
                 count += self._objects.delete_if_older(key, cutoff)
         count += delete_older(self._objects, naming.HEARTBEATS, cutoff, Holds(), should_stop)
         self._stacks.remove_leftovers(should_stop)
+        if holds.unreadable:
+            raise DependencyUnavailable(
+                f"the record of stack {holds.unreadable[0]} is unreadable, so only its tenant's logs expire"
+            )
         return count
 
     def _list_candidates(self, holds: Holds, *, deletes: bool) -> Iterator[tuple[str, datetime.datetime]]:

@@ -1,13 +1,13 @@
 """Finds what must outlive `storageContextDays`, because a revision, an approval or a run needs it."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from automation.builds.built_images import OWN_IMAGES, UNUSED_IMAGES
 from automation.builds.revision_code import RevisionCodeStore
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.model import FunctionId
 from automation.functions.serialization import UnreadableRecord
 from automation.functions.state import Deployment, FunctionState
@@ -32,6 +32,10 @@ class Holds:
     """Whole keys, and parts of keys: the IDs of plans and runs, and the hashes of code."""
     builds: set[tuple[str, str]] = field(default_factory=set)
     """The ID and the Job of each retained revision's build. The Job is empty if the record lacks it."""
+    unreadable: list[str] = field(default_factory=list)
+    """The stacks whose holds are unknown."""
+    undecided: set[str] = field(default_factory=set)
+    """The keys of those stacks' tenants."""
 
     def include(self, key: str) -> bool:
         """Return whether an object is needed where it is."""
@@ -52,7 +56,7 @@ class _SettledStack(NamedTuple):
 
 
 class HoldFinder:
-    """Reads the functions that have changed. Methods raise PlatformError, unless they can find all holds."""
+    """Reads the functions that have changed. Methods raise PlatformError."""
 
     def __init__(
         self,
@@ -62,12 +66,16 @@ class HoldFinder:
         plans: PendingPlanIndex,
         secret_changes: SecretChangeStore,
         revision_code: RevisionCodeStore,
+        identify: Callable[[str], FunctionId | None],
+        find_tenant_keys: Callable[[str], Iterable[list[str]]],
     ) -> None:
         self._stacks = stacks
         self._jobs = jobs
         self._plans = plans
         self._secret_changes = secret_changes
         self._revision_code = revision_code
+        self._identify = identify
+        self._find_tenant_keys = find_tenant_keys
         self._settled: dict[str, _SettledStack] = {}
 
     def find_runs(self) -> Holds:
@@ -82,22 +90,27 @@ class HoldFinder:
             if should_stop():
                 raise DependencyUnavailable("the control plane is shutting down")
             known = self._settled.get(stack.name)
-            holds = known.holds if known and known.mark == stack.mark else self._read(stack.name)
+            try:
+                holds = known.holds if known and known.mark == stack.mark else self._read(stack.name)
+            except (UnreadableRecord, DeployFailed):
+                total.unreadable.append(stack.name)
+                continue
             if stack.mark and not holds.names:
                 settled[stack.name] = _SettledStack(stack.mark, holds)
             total.names |= holds.names
             total.builds |= holds.builds
         self._settled = settled
+        for tenant in set(map(self._require_tenant, total.unreadable)):
+            total.undecided.update(*self._find_tenant_keys(tenant))
         return total
 
+    def _require_tenant(self, stack: str) -> str:
+        if function := self._identify(stack):
+            return function.owner
+        raise DependencyUnavailable(f"only logs expire while the record of stack {stack} is unreadable")
+
     def _read(self, stack: str) -> Holds:
-        try:
-            state = self._stacks.outputs(stack).state()
-        except UnreadableRecord as error:
-            raise DependencyUnavailable(
-                f"only logs expire while the record of stack {stack} is unreadable"
-            ) from error
-        if state is None:
+        if (state := self._stacks.outputs(stack).state()) is None:
             return Holds()
         revisions = [*state.deployments, *([state.removed.deployment] if state.removed else [])]
         if state.replay_test and state.replay_test.is_open:

@@ -174,6 +174,7 @@ async def test_preview_token_reaches_only_previews(world):
         assert (await client.post("/tokens", json=request | {"tenant": tenant_id})).status_code == 403
         assert (await send(world, "paid", "order", {}, token, thirdpartyid=tenant_id)).status_code == 403
     assert (await client.delete("/stages/acme..pr-1")).status_code == 200
+    assert await list_stages(world) == {"acme": ["app"], "acme..staging": ["app"]}
 
 
 async def test_stages_share_the_quotas_of_their_tenant(make_world):

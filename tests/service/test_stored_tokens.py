@@ -117,6 +117,7 @@ async def test_token_with_more_access_cannot_be_revoked(world):
 
     for revoker, status in ((ACME, 404), ("deployer-0123456789", 403), (TOKEN, 200)):
         assert (await client_for(world, revoker).delete(f"/tokens/{token['id']}")).status_code == status
+        assert len(await world.automation.stored_tokens.read_all()) == (0 if status == 200 else 1)
 
 
 async def test_created_token_does_not_bypass_approval_by_a_second_person(world):

@@ -147,6 +147,7 @@ async def test_restricted_creator_still_sees_and_revokes_its_tokens(world):
 
     assert [each["tenant"] for each in (await client.get("/tokens")).json()["tokens"]] == ["acme"]
     assert (await client.delete(f"/tokens/{token['id']}")).status_code == 200
+    assert (await client.get("/tokens")).json()["tokens"] == []
 
 
 async def test_earlier_release_reads_new_tokens_and_its_revocation_cascades(world):

@@ -215,6 +215,7 @@ async def test_deletion_that_stops_runs_needs_approval(make_world):
     fields = (await world.send(world.delete())).fields
     assert fields["summary"][-1] == {"about": "runs", "text": "1 durable run is stopped", "attention": True}
     assert datetime.datetime.fromisoformat(fields["expires_at"]) == world.clock.ago(days=-1), "by default"
+    assert not world.recorded.is_gone
     world.parts.open_runs.remove(world.function, OpenRun(1, "a"))
     assert (fields["gates"], world.do(world.delete()).status) == (["runs"], "deleted")
 

@@ -130,10 +130,11 @@ async def test_unfinished_work_keeps_its_objects(world):
     assert not world.files("runs/")
 
 
-async def test_only_logs_expire_while_a_record_is_unreadable(world):
+async def test_only_logs_and_other_tenants_expire_while_a_record_is_unreadable(world):
     world.run("deploy v1")
     stack, stored = world.function.stack, world.files().keys()
-    world.parts.objects.put("logs/tp1/p1/1", b"", "text/plain")
+    for key in ("logs/tp1/p1/1", "runs/failures/tp1-b/tp1-b/p1"):
+        world.parts.objects.put(key, b"", "text/plain")
     world.engine.record(
         stack, {serialization.RECORD: "?"}, expect=world.engine.outputs(stack).version, message=""
     )
