@@ -121,9 +121,15 @@ async def kill_during_deletion(session):
     await session.restart_service(kill=True)
 
 
-@pytest.mark.parametrize("replica", ["running", "killed"])
-async def test_marker_of_a_deleted_tenant_is_found_nowhere(replica, session, capsys):
-    kn = Terminal(capsys)
+async def test_marker_of_a_deleted_tenant_is_found_nowhere(session, capsys):
+    await check_deletion(session, Terminal(capsys), kills=False)
+
+
+async def test_deletion_continues_after_its_replica_is_killed(session, capsys):
+    await check_deletion(session, Terminal(capsys), kills=True)
+
+
+async def check_deletion(session, kn, *, kills):
     places = (
         "/code/",
         "/runs/entries/",
@@ -147,7 +153,7 @@ async def test_marker_of_a_deleted_tenant_is_found_nowhere(replica, session, cap
     found = await find_marker(session, "acme")
     assert [place for place in places if place not in str(found)] == []
 
-    if replica == "killed":
+    if kills:
         await kill_during_deletion(session)
     assert "not deleted: backups" in (await kn("tenant delete acme --yes")).err
 
