@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import json
-from asyncio.subprocess import PIPE, Process
+from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Any, Final
@@ -50,7 +50,9 @@ async def start_celery(setup: Setup, parsers: int) -> AsyncIterator[Celery]:
     with setup.virtual_host() as vhost:
         options = {"cwd": folder, "env": consumer_variables(setup, vhost, "") | {"PYTHONWARNINGS": "ignore"}}
         async with (
-            _run(python, *_WORKER_ARGUMENTS, f"--logfile={setup.folder}/celery.log", **options) as worker,
+            _run(
+                python, *_WORKER_ARGUMENTS, f"--logfile={setup.folder}/celery.log", stdout=DEVNULL, **options
+            ) as worker,
             _run(python, "-m", _CELERY.maker, str(parsers), stdin=PIPE, stdout=PIPE, **options) as client,
         ):
             yield Celery(worker, client)
