@@ -4,6 +4,7 @@ import os
 import re
 from typing import Final
 
+TOKEN_VARIABLE: Final = "KN_LAMBDA_TOKEN"  # noqa: S105 - its name
 _MASK: Final = "[token]"
 _CREATED_TOKEN: Final = re.compile(r"knl_[0-9a-f]+_[0-9a-f]{16,}")
 """The format of `token create`. It is recognized even if it was passed in place of another value."""
@@ -21,7 +22,7 @@ def register_token(token: str) -> None:
 
 def redact(text: str) -> str:
     """Replace the tokens in a string."""
-    tokens = (*_known_tokens, *os.environ.get("KN_LAMBDA_TOKEN", "").split())
+    tokens = (*_known_tokens, *os.environ.get(TOKEN_VARIABLE, "").split())
     # If one token contains another, masking the shorter one first would leave the rest visible.
     for token in sorted(tokens, key=len, reverse=True):
         if len(token) >= _MIN_LENGTH:

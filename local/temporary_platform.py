@@ -15,6 +15,7 @@ from rich.console import Console
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.config.local_platforms import LOCAL
 from kn_lambda.config.settings import LOCAL_TENANT, TENANT_VARIABLE
+from kn_lambda.redaction import TOKEN_VARIABLE
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.commands import print_failure, start_session
@@ -76,7 +77,7 @@ def _command_environment(addresses: Addresses) -> dict[str, str]:
         **os.environ,
         "KN_LAMBDA_CONTEXT": LOCAL,  # The user's current context would add its tenant and stage.
         "KN_LAMBDA_SERVER": addresses.service,
-        "KN_LAMBDA_TOKEN": tokens_file(addresses).read_text().strip(),
+        TOKEN_VARIABLE: tokens_file(addresses).read_text().strip(),
     }
 
 

@@ -33,7 +33,7 @@ RESTORED_ATTRIBUTES: Final = ("id", "source", "type", "subject")
 DATA_FIELDS: Final = ("data", "data_base64")
 """The members of a structured event that are not attributes."""
 
-PLATFORM_TYPE: Final = re.compile(
+_PLATFORM_TYPE: Final = re.compile(
     r"io\.knative\.lambda\.|network\.notifi\.lambda\.|dev\.knative\.sources\.ping\Z"
 )
 _DATA_TYPE: Final = "datacontenttype"
@@ -101,7 +101,7 @@ def check_attributes(members: Iterable[tuple[str, Any]]) -> Attributes:
 
 def check_type(event_type: str) -> None:
     """Raise ReservedForPlatform unless a function may publish this type."""
-    if event_type not in RESPONSE_TYPES and PLATFORM_TYPE.match(event_type):
+    if event_type not in RESPONSE_TYPES and _PLATFORM_TYPE.match(event_type):
         raise ReservedForPlatform(
             f"type: {_format(event_type)} belongs to the platform; a function can publish only custom "
             "events; send commands to the event API with a token, and invoke functions through FUNCTIONS_URL"
@@ -110,7 +110,7 @@ def check_type(event_type: str) -> None:
 
 def check_returned_type(event_type: Any) -> None:
     """Raise RuleViolation unless a handler may return an event of this type."""
-    if not _is_text(event_type) or PLATFORM_TYPE.match(event_type):
+    if not _is_text(event_type) or _PLATFORM_TYPE.match(event_type):
         raise RuleViolation(
             f"type: {_format(event_type)} is not allowed in a function's response; allowed: custom event "
             "types"

@@ -22,7 +22,6 @@ from kn_lambda.api.transport import (
     build_path,
     function_path,
 )
-from kn_lambda.platform_code import import_privately
 from kn_lambda.redaction import register_token
 from kn_lambda.sdk import archives
 from kn_lambda.sdk.errors import (
@@ -39,6 +38,11 @@ _PRODUCTION: Final = "production"
 _WAIT_SECONDS: Final = 900.0
 _MAX_POLL_SECONDS: Final = 30
 _MAX_PAGE_SIZE: Final = 100
+_PLATFORM_TYPE: Final = re.compile(
+    r"io\.knative\.lambda\.|network\.notifi\.lambda\.|dev\.knative\.sources\.ping\Z"
+)
+_AMBIGUOUS_IN_TYPE: Final = re.compile(r'[%"\x00-\x1f\x7f]|^\s|\s$')
+"""Copies from `automation.events.event_rules`, which the client cannot import. A test compares them."""
 _SECRETS_IN_PROGRESS: Final = ("applying", "restarting", "restoring")
 _ID: Final = re.compile(r"(?!.*\.\.)[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 
@@ -165,11 +169,16 @@ class Client:
         allow_no_subscribers: bool = False,
     ) -> PublishedEvent:
         """Publish an event to a tenant's subscribers. With `tenant=None`, a shared source reaches all."""
+        if _PLATFORM_TYPE.match(type):
+            raise InvalidRequest(f"the type {type!r} belongs to the platform; use a type such as order.paid")
+        if _AMBIGUOUS_IN_TYPE.search(type):
+            raise InvalidRequest(
+                f"invalid type {type!r}; remove percent signs, quotes, control characters and outer spaces"
+            )
         if tenant is None and stage != _PRODUCTION:
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
         tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
         event = build_event(type, data, id=id, thirdpartyid=tenant_id) | {"source": source}
-        _require_custom_event(event)
         if allow_no_subscribers:
             event["allownosubscribers"] = True
         reply = self._request("POST", "/events", event, repeatable=False).json()
@@ -369,19 +378,6 @@ def _poll(timeout: float) -> Iterator[float]:
         if time.monotonic() >= deadline:
             return
         time.sleep(max(0.0, min(started_at + 1, deadline) - time.monotonic()))
-
-
-def _require_custom_event(event: Mapping[str, Any]) -> None:
-    """Reject an event that any part of the platform could read as a command."""
-    rules = import_privately("automation.events.event_rules")
-    try:
-        event_type = rules.check_attributes(event.items())["type"]
-    except rules.RuleViolation as error:
-        raise InvalidRequest(str(error)) from None
-    if rules.PLATFORM_TYPE.match(event_type):
-        raise InvalidRequest(
-            f"the type {event_type!r} belongs to the platform; use a type such as order.paid"
-        )
 
 
 def _check_id(text: str) -> str:

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from automation.events import event_rules
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
@@ -14,6 +15,7 @@ from components.manifests.function import START_EVENT, start_source
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
 from kn_lambda import Client, InvalidRequest
+from kn_lambda.sdk import client as sdk
 from service.endpoints.event_endpoints import EVENT_PATHS
 from tests.service.messages import DELETE, alone_in_a_batch, binary, structured, with_headers
 from tests.service.rest_harness import client_of
@@ -82,6 +84,8 @@ async def test_custom_event_cannot_become_a_command(world, kind):
 
 
 def test_client_publishes_no_command(nobody):
+    assert sdk._PLATFORM_TYPE == event_rules._PLATFORM_TYPE
+    assert sdk._AMBIGUOUS_IN_TYPE == event_rules._AMBIGUOUS_IN_TYPE
     for kind, tenant in itertools.product([*TYPES, *DISGUISED_TYPES], ["acme", None]):
         with pytest.raises(InvalidRequest, match="type"):
             Client(nobody, "t" * 32, timeout=1).publish(kind, {}, tenant=tenant)
