@@ -49,9 +49,9 @@ class FunctionStateCache:
 
     async def get_async(self, function: FunctionId) -> FunctionState:
         """Like `get`, but never block the event loop."""
-        return self._find(function) or await self._readers.run(
-            lambda: self.get(function), requester(function.owner)
-        )
+        if state := self._find(function):
+            return state
+        return await self._readers.run(lambda: self.get(function), requester(function.owner))
 
     def get_with_rollout(self, function: FunctionId) -> FunctionState:
         """Like `get`, but read a rollout's progress, which changes without a change of the Service."""
