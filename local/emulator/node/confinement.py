@@ -56,6 +56,8 @@ def is_supported() -> bool:
 
 def restrict(folders: Sequence[str]) -> None:
     """Deny this process all writes except under these folders."""
+    if sys.platform != "linux":
+        raise OSError("Landlock needs Linux")
     write_access = _WRITE_ACCESS | (_TRUNCATE_ACCESS if _get_landlock_version() >= _TRUNCATE_VERSION else 0)
     access = struct.pack("=Q", write_access)
     rules = _syscall(_CREATE_RULESET, access, ctypes.c_size_t(len(access)), 0)

@@ -247,11 +247,13 @@ def _log_startup_failure(message: str, error: BaseException) -> None:
 
 def _age_seconds() -> float:
     """Return the age of this process, accurate to 10 ms, or 0 if it is unavailable."""
+    if sys.platform != "linux":
+        return 0.0
     try:
         with open("/proc/self/stat", "rb") as file:
             started = int(file.read().rpartition(b")")[2].split()[19]) / os.sysconf("SC_CLK_TCK")
         return max(0.0, time.clock_gettime(time.CLOCK_BOOTTIME) - started)
-    except (OSError, ValueError, AttributeError):
+    except (OSError, ValueError):
         return 0.0
 
 
