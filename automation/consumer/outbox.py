@@ -155,11 +155,11 @@ class Outbox:
         replica = self._replica
         try:
             await replica.publisher.publish(stored, replica.config.dead_letter_exchange, mandatory=True)
+        except (Unroutable, ValueError):
+            await self._hold(copy)
         except QueueFull:
             replica.shares.record_full_queue(info)
             await self._hold(stored)  # Without its failure, it would be taken for overflow and run again.
-        except ValueError:
-            await self._hold(copy)
         else:
             return True
         return False
