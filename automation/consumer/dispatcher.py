@@ -27,6 +27,8 @@ REPLICA_CHECK_SECONDS: Final = 2.0
 """Interval at which the replicas are counted, to divide concurrency limits among them."""
 _LONG_INTERNAL_QUEUE: Final = 1000
 """Beyond this length, the ingress adds nothing to the internal queue."""
+_FIRST_COUNT_SECONDS: Final = 6.0
+"""How long a new replica waits for the tenants' shares. Without them, it stores every dead letter."""
 _DIRECTORY_PREFETCH: Final = 8
 """Additional prefetch count of the leader queue, for the directories that the leader holds."""
 
@@ -44,6 +46,7 @@ class Dispatcher:
         self._intake = Intake(replica, self._deliveries, self._tasks)
         self._readers = BacklogReaders(replica, self._deliveries, self._tasks, self._intake.is_leader)
         self._stopping = asyncio.Event()
+        self._first_count = asyncio.Event()
         self._counted_queues = [self._queues.internal]
         self._progress = 0, replica.system.monotonic()
         """The number of settled messages, and the last time at which it grew or nothing waited."""
@@ -118,7 +121,10 @@ class Dispatcher:
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         if self._replica.shares.is_enforced:
-            await self._subscribe(connection, queues.shares, self._replica.shares.read_announcement)
+            await self._subscribe(connection, queues.shares, self._on_shares)
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
+            self._first_count.set()  # A reconnection does not wait again.
         for queue in (
             queues.leader,
             queues.internal,
@@ -197,6 +203,10 @@ class Dispatcher:
         if not is_waiting or self._tasks.finished != self._progress[0]:
             self._progress = self._tasks.finished, now
         self.stalled_seconds = now - self._progress[1]
+
+    def _on_shares(self, body: bytes) -> None:
+        self._replica.shares.read_announcement(body)
+        self._first_count.set()
 
     def _on_backlogs(self, body: bytes) -> None:
         if not self._intake.is_leader():
