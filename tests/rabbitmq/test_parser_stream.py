@@ -1,0 +1,109 @@
+"""A stream of blocks to parsers, of which some are always broken, slow, suspended or refused.
+
+The queues are small, so that minutes stand for days. Slots, retries and delays are the defaults.
+"""
+
+import asyncio
+from collections import Counter
+
+import httpx
+
+from automation.dead_letters.display import function_of
+from benchmarks.parsers.environment import CONSUMER, CONTROL_PLANE, DEAD_LETTERS, start_environment
+from kn_lambda import Client, ClientError
+from local.api_tokens import tokens_file
+from tests.rabbitmq.test_consumer_overload import POLICIES
+from tests.waiting import eventually_async
+
+HEALTHY = ("healthy-1", "healthy-2")
+QUEUE_LENGTH = 45
+"""The limit of the events queue and of the dead-letter queue. A backlog holds fewer blocks."""
+BACKLOG_BYTES = 50_000
+BLOCK_SECONDS = 0.3
+STALL_SECONDS = 50
+"""The slow parser takes this long for the first block, so its backlog overflows. It never catches up."""
+SERIAL = {"minReplicas": 1, "maxReplicas": 1, "containerConcurrency": 1}
+
+
+class Stream:
+    def __init__(self, environment):
+        self.environment, self.accepted, self.statuses = environment, [], Counter()
+        self.url = f"http://127.0.0.1:{environment.variables[CONTROL_PLANE]['PORT']}"
+        self.token = tokens_file(environment.setup.session.addresses).read_text().split()[0]
+        self.client = Client(self.url, self.token, timeout=10)  # It retries a 429 for that long.
+
+    async def send_until(self, condition):
+        async with asyncio.timeout(240):
+            while not condition():
+                faults = {
+                    "broken": ["broken", "retried"],
+                    "slow": {"slow": BLOCK_SECONDS if self.accepted else STALL_SECONDS},
+                }
+                try:
+                    self.accepted.append(await self.environment.backend.publish(self.client, **faults))
+                except ClientError as error:
+                    self.statuses[error.status] += 1
+                await asyncio.sleep(BLOCK_SECONDS)
+
+    async def send(self, count):
+        total = len(self.accepted) + count
+        await self.send_until(lambda: len(self.accepted) == total)
+
+    async def count_missing(self):
+        return Counter(tenant for block in self.accepted for tenant in block.missing - block.refused)
+
+    async def read(self, path):
+        headers = {"authorization": f"Bearer {self.token}"}
+        async with httpx.AsyncClient(headers=headers, trust_env=False, timeout=60) as client:
+            return (await client.get(self.url + path)).raise_for_status().json()
+
+
+async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_path):
+    variables = {"DLQ_MAX_LENGTH": str(QUEUE_LENGTH)}
+    async with start_environment(
+        rabbit, tmp_path, backlog_bytes=BACKLOG_BYTES, amqp_variables=variables
+    ) as environment:
+        for name in ("events", "dead letters"):
+            policy = rabbit.call("GET", path := f"policies/{environment.vhost}/{POLICIES[name]}")
+            policy["definition"]["max-length"] = QUEUE_LENGTH
+            rabbit.call("PUT", path, policy)
+        await environment.deploy_parsers([*HEALTHY, "broken", "refused", "suspended"])
+        await environment.deploy_parsers(["retried"], retries={"errors": "all", "attempts": 2})
+        await environment.deploy_parsers(["slow"], scaling=SERIAL)
+        await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=True)
+        backend, stream = environment.backend, Stream(environment)
+        backend.refused_tenants = {"refused"}
+
+        await stream.send(QUEUE_LENGTH)
+        assert not stream.statuses
+
+        await backend.stop()
+        await stream.send_until(lambda: stream.statuses[429])
+        await backend.start()
+        await stream.send(QUEUE_LENGTH)
+
+        for role in (CONSUMER, CONTROL_PLANE, DEAD_LETTERS):
+            await environment.kill(role)
+            await environment.start(role)
+            await stream.send(QUEUE_LENGTH // 3)
+
+        assert (await stream.count_missing())["suspended"] == len(stream.accepted) > 3 * QUEUE_LENGTH
+        await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=False)
+        await eventually_async(stream.count_missing, 240, until=lambda missing: not missing)
+
+        letters = (await stream.read("/api/dlq/letters?count=1000"))["letters"]
+        conditions = (await stream.read("/functions/broken/parser"))["status"]["conditions"]
+
+    assert {len(block.tenants) for block in stream.accepted} == {7}
+    # One batch of released events is larger than this backlog, so the suspended tenant has overflow too.
+    for block in stream.accepted:
+        assert block.errors.keys() - (block.discarded & {"slow", "suspended"}) == {"broken", "retried"}
+    assert {tenant for block in stream.accepted for tenant in block.discarded} >= {"broken", "retried"}
+    assert {*map(function_of, letters)} - {"slow/parser", "suspended/parser"} == {
+        "broken/parser",
+        "retried/parser",
+        "refused/parser",
+    }
+    assert len(letters) < QUEUE_LENGTH
+    assert {letter["refused_outcome"]["status"] for letter in letters if "refused_outcome" in letter} == {500}
+    assert "DeadLetterShareExceeded" in [condition["reason"] for condition in conditions]
