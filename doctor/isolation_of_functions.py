@@ -12,9 +12,10 @@ from automation.errors import SourceNotFound
 from automation.events.event_rules import RESPONSE_TYPES
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
-from automation.function_stacks.function_list import read_states
+from automation.function_stacks.function_list import list_unreadable, read_states
 from automation.functions.admission import image_problems
 from automation.functions.state import Deployment, FunctionState
+from automation.functions.texts import describe_unreadable
 from automation.ports import SourceStore
 from automation.settings import AutomationSettings
 from automation.source import build_context
@@ -35,7 +36,11 @@ def find_affected_functions(settings: AutomationSettings) -> Iterator[tuple[str,
     try:
         with contextlib.closing(S3Store(settings)) as store:
             stacks = [stack.name for stack in engine.list_stacks()]
-            for state in filter(None, read_states(engine, stacks, _BATCH_SIZE)):
+            states = dict(zip(stacks, read_states(engine, stacks, _BATCH_SIZE), strict=True))
+            for stack in list_unreadable(engine, (stack for stack in stacks if not states[stack])):
+                problem, _, remedy = describe_unreadable([stack]).partition("; ")
+                yield problem, remedy
+            for state in filter(None, states.values()):
                 yield from _check_build(state)
                 if (deployment := state.deployment) and deployment.content_hash:
                     yield from _check_location(state.function, deployment, settings)

@@ -6,8 +6,9 @@ from typing import Final
 from automation.adapters import engine_factory
 from automation.errors import PlatformError
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
-from automation.function_stacks.function_list import read_states
+from automation.function_stacks.function_list import list_unreadable, read_states
 from automation.functions import public_access
+from automation.functions.texts import describe_unreadable
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.service import NAME as SERVICE
@@ -58,7 +59,10 @@ def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[F
     engine = engine_factory.create(settings)
     try:
         recorded = filter(None, read_states(engine, stacks, len(stacks)))
-        return [state.function for state in recorded if public_access.has_outdated_wrapper(state)]
+        outdated = [state.function for state in recorded if public_access.has_outdated_wrapper(state)]
+        if not outdated and (unreadable := list(list_unreadable(engine, stacks))):
+            raise ValueError(describe_unreadable(unreadable))
+        return outdated
     finally:
         engine.close(0)
 

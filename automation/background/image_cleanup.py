@@ -6,7 +6,8 @@ and digest are recorded in the bucket. The digest also finds an image whose tag 
 An image is in use if its tag or digest appears anywhere in a function's record, a pending event or a
 workload. Searching their text covers every field, including those of later releases. The sources cannot be
 read at one instant, so an image must be unused in every pass for the whole grace period. A pass that cannot
-read one of them deletes nothing.
+read one of them deletes nothing, for any tenant: a recorded digest has no tenant, and an operator can deploy
+one tenant's image for another.
 
 Deletion removes only the manifest. `components.manifests.registry_garbage` frees the layers.
 """

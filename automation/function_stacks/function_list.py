@@ -11,7 +11,7 @@ Displays opt out with `skip_unreadable`.
 import datetime
 import json
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
@@ -320,10 +320,19 @@ def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
     """Return a stack's state, or None if it is missing or unreadable. Raises DependencyUnavailable."""
     try:
         return engine.outputs(stack).state()
-    except serialization.UnreadableRecord as error:
+    except (serialization.UnreadableRecord, DeployFailed) as error:
         # A request for this function reports the error. Raising it here would hide all other functions.
         _log_unreadable(stack, error)
         return None
+
+
+def list_unreadable(engine: DeploymentEngine, stacks: Iterable[str]) -> Iterator[str]:
+    """Yield the stacks that `read_state` omits although they exist. Raises DependencyUnavailable."""
+    for stack in stacks:
+        try:
+            engine.outputs(stack).state()
+        except (serialization.UnreadableRecord, DeployFailed):
+            yield stack
 
 
 def _log_unreadable(stack: str, error: Exception) -> None:

@@ -143,3 +143,13 @@ async def test_says_what_it_cannot_check_without_the_bucket(live_variables):
     findings = check(ON, live | {"AWS_SECRET_ACCESS_KEY": "wrong"})
 
     assert findings == Like("note: cannot check the code, source locations and images of functions…")
+
+
+async def test_names_an_unreadable_record_and_checks_the_others(live_variables, tmp_path):
+    live = await live_variables(own_folder, broken=b"", commands=SENDS_COMMAND)
+    next(tmp_path.glob("buckets/states/.pulumi/stacks/*/fn-tp1-broken.json")).write_text("?")
+
+    findings = check(ON, live)
+
+    assert "cannot read the record of fn-tp1-broken" in findings
+    assert "tp1/commands" in findings

@@ -13,6 +13,7 @@ from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from automation.retention.ownership import OWNER_KEY, BucketOwnership
 from automation.settings import AutomationSettings
 from components import naming
+from components.settings.approval_rules import GateSettings
 from kn_lambda.errors import Exit
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink
 from tests.automation.tables import cases
@@ -136,6 +137,17 @@ async def test_unreadable_record_stops_only_the_decisions_of_its_tenant(part, wo
     await world.api.delete("/tenants/acme-qa")
     await world.settle()
     assert world.parts.tenants.get("acme-qa").state == "deleted"
+
+
+@cases("record", "checkpoint")
+async def test_unreadable_record_hides_no_plan_of_another_tenant(part, make):
+    gates = GateSettings(rules='[{"name": "all", "when": {"functions": ["acme/app", "shop/app"]}}]')
+    world = make(Platform, gates=gates)
+    for name in ("acme/app", "shop/app"):
+        await world.request_deployment(name)
+    damage(world, "acme/app", part)
+
+    assert [plan["third_party_id"] for plan in (await world.api.json("/plans"))["plans"]] == ["shop"]
 
 
 async def test_running_deletion_waits_for_an_unreadable_record_and_suspends_the_rest(world):
