@@ -7,7 +7,7 @@ import os
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Set
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -237,7 +237,14 @@ def _select_secrets(
         return []
     if not backup.secrets:
         raise usage_error(f"{args.file} was written without --include-secrets; omit the flag")
-    for manifest in decrypt_secrets(backup.secrets, session.passphrase):
+    manifests = decrypt_secrets(backup.secrets, session.passphrase)
+    skipped = _find_skipped_secrets(backup, environment)
+    for manifest in manifests:
+        if manifest["metadata"]["name"] in skipped:
+            console.warn(
+                f"  {sanitize(describe_secret(manifest))} is skipped, because its tenant was deleted"
+            )
+            continue
         exists = environment.secrets.exists(manifest)
         missing += [] if exists else [manifest]
         console.warn(
@@ -247,6 +254,17 @@ def _select_secrets(
         return []
     _confirm(console, args, "the secrets", "They include any that were deleted or revoked after the backup.")
     return missing
+
+
+def _find_skipped_secrets(backup: Backup, environment: _Environment) -> Set[str]:
+    """Return the Secrets of former tenants. Only a storage that has survived knows of those."""
+    if backup.origin.buckets:
+        with (
+            contextlib.suppress(cluster_storage.StorageMissing, NotFound),
+            environment.open_buckets() as buckets,
+        ):
+            return plan_restore(backup, buckets).skipped_secrets
+    return frozenset()
 
 
 def _check_origin(saved: Origin, current: Origin) -> None:

@@ -22,7 +22,7 @@ from automation.provenance.chain import CHAINS_PREFIX
 from automation.quotas import stage_expiries
 from automation.quotas.tenant_records import State, parse_record
 from automation.retention.ownership import OWNER_KEY
-from automation.secrets.function_secrets import list_indexed
+from automation.secrets.function_secrets import list_indexed, secret_name_of
 from automation.tenants import held_events, stored_data
 from components import naming, stages
 from installer.backup_file import Backup, Entry
@@ -54,6 +54,8 @@ class RestorePlan:
     skipped_count: int
     tenants: tuple[Location, bytes] | None
     """The merged records of tenants, if they must be written."""
+    skipped_secrets: Set[str]
+    """The Secrets of tenants whose data stays deleted. A new tenant with the same ID could read them."""
     notes: list[str]
     """Where the result differs from the backup."""
 
@@ -93,6 +95,7 @@ def plan_restore(backup: Backup, buckets: Buckets) -> RestorePlan:
         changed=[entries[location] for location in restored if location in current.etags],
         skipped_count=len(skipped),
         tenants=tenants,
+        skipped_secrets=comparison.find_former_secrets(),
         notes=list(dict.fromkeys(comparison.notes)),
     )
 
@@ -137,6 +140,12 @@ class _Comparison:
                 for prefix in tenant_prefixes(folder, tenant):
                     yield from saved.find(bucket, prefix)
 
+    def find_former_secrets(self) -> set[str]:
+        """Return the names of the Secrets that must not be restored."""
+        return {
+            secret_name_of(owner) for tenant in self._replaced for owner in list_indexed(self._saved, tenant)
+        }
+
     def _read_tenants(self, contents: StorageContents, name: str) -> Document:
         try:
             return documents.decode(contents.get(naming.TENANTS))
@@ -180,6 +189,11 @@ class _Comparison:
             elif current and not current.is_gone and current != saved and not (saved and saved.deployment):
                 self.notes.append(
                     f"{current.function.label} is kept, because the backup has no revision of it"
+                )
+                yield stack
+            elif saved and saved.is_gone and current is None and stack in self._current.records:
+                self.notes.append(
+                    f"{saved.function.label} stays unreadable, because the backup has only its deletion"
                 )
                 yield stack
 

@@ -4,15 +4,19 @@ import contextlib
 import hashlib
 import io
 import shutil
+from argparse import Namespace
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from automation.assembly import create_reconciler
 from automation.events.model import FunctionId
 from components import naming
+from installer.backup import _select_secrets
 from installer.backup_file import read_backup, write_backup
+from installer.backup_secrets import encrypt_secrets
 from installer.restore_plan import plan_restore
 from tests.installer.test_backup import ORIGIN
 from tests.service.test_tenant_management import Platform
@@ -65,8 +69,9 @@ class Storage:
             with backup.open(entry) as content:
                 self.write((entry.bucket, entry.key), content.read())
 
-    def back_up(self):
+    def back_up(self, secrets=None):
         with write_backup(self.file, replace(ORIGIN, buckets=["state", "source", "context"])) as writer:
+            writer.secrets = secrets
             for location, body in self.read_all().items():
                 writer.add(*location, {}, io.BytesIO(body))
 
@@ -215,6 +220,37 @@ async def test_successor_gets_nothing_of_the_former_tenant(world, storage):
     assert "its former data is not restored" in storage.run_restore()
 
     assert storage.read_all() == before
+
+
+async def test_successor_gets_no_secret_of_the_former_tenant(world, storage):
+    for path in ("/tenants/acme", "/functions/acme..qa/app", "/tenants/acme-2"):
+        assert (await world.api.post(f"{path}/secrets", json={"values": {"KEY": "value"}})).is_success
+    names = (
+        naming.shared_secret("acme"),
+        naming.function_secret("acme..qa", "app"),
+        naming.shared_secret("acme-2"),
+    )
+    manifests = [{"kind": "Secret", "metadata": {"name": name}} for name in names]
+    storage.back_up(encrypt_secrets(manifests, "passphrase", ""))
+    await delete_acme(world)
+    await world.put_tenant()
+    environment = Mock(
+        open_buckets=lambda: contextlib.nullcontext(storage), secrets=Mock(exists=lambda _: False)
+    )
+    args = Namespace(include_secrets=True, dry_run=False, yes=True)
+
+    with read_backup(storage.file) as backup:
+        assert _select_secrets(Mock(passphrase="passphrase"), args, backup, environment) == manifests[2:]
+
+
+async def test_old_deletion_does_not_replace_an_unreadable_record(world, storage):
+    await world.post("command.service.delete", "acme/app", {})
+    storage.back_up()
+    (checkpoint := next(storage.folder.glob(f".pulumi/stacks/*/{APP.stack}.json"))).write_text("?")
+
+    assert "acme/app stays unreadable" in storage.run_restore()
+
+    assert checkpoint.read_text() == "?"
 
 
 async def test_damaged_records_are_repaired(world, storage):
