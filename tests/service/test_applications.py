@@ -1,5 +1,6 @@
 """An application's members and declarations: the CLI against the real control plane."""
 
+import asyncio
 import shutil
 
 import pytest
@@ -9,7 +10,7 @@ from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAU
 from components.settings.tenants import TenantSettings
 from kn_lambda.errors import Exit
 from kn_lambda.project.application_ids import identify
-from tests.kn_lambda.cli_helpers import commit, containing, git, write_files
+from tests.kn_lambda.cli_helpers import commit, containing, git, run_command_line, write_files
 from tests.service.messages import TYPE_PREFIX
 from tests.service.test_releases import app, handler, start, world  # noqa: F401
 from tests.service.test_stages import send
@@ -107,6 +108,25 @@ async def test_prune_spares_an_application_with_the_same_folder_name(remote, wor
 
     assert "acme/one keeps running" in (await world.kn(f"deploy {other} --prune --yes")).err
     assert [name for name in ("acme/one", "acme/two") if world.state(name).is_gone] == []
+
+
+async def test_prune_without_a_remote_deletes_only_after_a_confirmation(world, app, capsys, monkeypatch):
+    monkeypatch.delenv("CI", raising=False)
+    await world.deploy_all()
+    shutil.rmtree(app / "two")
+
+    for flag, keys, status, message, deleted in (
+        ("--yes", b"y\n", Exit.DONE, "acme/two keeps running", []),
+        ("--dry-run", b"y\n", Exit.DONE, "check acme/two before you confirm", []),
+        ("", b"\n", Exit.USAGE_ERROR, "delete acme/two? [y/N]", []),
+        ("", b"y\n", Exit.DONE, "check acme/two before you confirm", ["acme/two"]),
+    ):
+        result = await asyncio.to_thread(
+            run_command_line, f"deploy . --prune {flag}", capsys, keys, is_terminal=True
+        )
+
+        assert (result.status, message in result.err) == (status, True), result
+        assert [name for name in ("acme/one", "acme/two") if world.state(name).is_gone] == deleted
 
 
 async def test_existing_functions_are_adopted_and_clones_keep_them(start, app, tmp_path):
