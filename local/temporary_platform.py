@@ -6,7 +6,7 @@ import os
 import shutil
 import signal
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -97,8 +97,14 @@ async def _run_command(
     )
 
     def send(number: signal.Signals) -> None:
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            process.send_signal(number) if is_foreground else os.killpg(process.pid, number)
+        targets = {-process.pid}
+        if is_foreground:
+            targets = set(_find_descendants(variables[TOKEN_VARIABLE]))
+            if process.returncode is None:
+                targets.add(process.pid)
+        for pid in targets:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, number)
 
     if await run_until(interruption, process.wait()) is None:
         if not (is_foreground and interruption.result() == signal.SIGINT):
@@ -108,6 +114,19 @@ async def _run_command(
     send(signal.SIGKILL)
     status = await process.wait()
     return status if status >= 0 else _SIGNALED - status
+
+
+def _find_descendants(token: str) -> Iterator[int]:
+    """Yield the command's processes in this process group. It finds none without `/proc`.
+
+    The group may also have the rest of a pipeline or a script, and an orphan has lost its parent. Only the
+    command's processes have inherited the platform's token.
+    """
+    variable = f"{TOKEN_VARIABLE}={token}".encode()
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if os.getpgid(int(folder.name)) == os.getpgrp() and variable in (folder / "environ").read_bytes():
+                yield int(folder.name)
 
 
 def _is_in_foreground() -> bool:

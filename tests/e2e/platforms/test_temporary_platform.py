@@ -25,6 +25,7 @@ client.deploy("acme/parser", "def handler(event): return sum(event)")
 print(client.list_tenants()[0]["quotas"]["functions"]["limit"], sys.argv[2:])
 sys.exit(client.invoke("acme/parser", [12, 30]))
 """
+LOGIN = "import os, sys; os.login_tty(0); os.execv(sys.argv[1], sys.argv[1:])"
 
 
 @pytest.fixture
@@ -34,9 +35,13 @@ def start(tmp_path):
     variables = {"HOME": str(home), "TMPDIR": str(home), "PATH": os.defpath}
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
 
-    def start(*arguments):
+    def start(*arguments, terminal=None):
         command = [f"{sys.prefix}/bin/kn-lambda", "run", *arguments]
-        process = subprocess.Popen(command, cwd=home, env=variables, start_new_session=True, **pipes)
+        if terminal:
+            command = [sys.executable, "-c", LOGIN, *command]
+        process = subprocess.Popen(
+            command, cwd=home, env=variables, stdin=terminal, start_new_session=True, **pipes
+        )
         running.enter_context(process)
         running.callback(process.terminate)
         return process
@@ -79,6 +84,24 @@ def test_signal_during_the_start(start, step, number):
 
     assert "Traceback" not in process.stderr.read()
     assert process.wait() == 128 + number
+
+
+@pytest.mark.parametrize(
+    ("step", "action", "status"),
+    [(b"hello Ada", "Ctrl-C", 7), (b"hello Ada", "close", 129), (b"environment stack", "close", 129)],
+)
+def test_interruption_from_a_terminal(start, step, action, status):
+    server = "(trap '' INT HUP; echo hello $name; exec sleep 300)"
+    window_descriptor, terminal = os.openpty()
+    with open(window_descriptor, "r+b", buffering=0) as window:
+        process = start("--", "sh", "-c", f"trap 'exit 7' INT; read name; {server} & wait", terminal=terminal)
+        os.close(terminal)
+        window.write(b"Ada\n")
+        assert any(step in line for line in window)
+
+        window.write(b"\x03") if action == "Ctrl-C" else window.close()
+
+        assert process.wait() == status
 
 
 def test_command_that_ignores_the_signal_is_killed(start):
