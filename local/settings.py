@@ -2,11 +2,12 @@
 
 import json
 import os
+from collections.abc import Mapping
 from pathlib import Path
 
 from components.event_paths import START_EVENTS_PATH
 from components.manifests.amqp_variables import AmqpProgramVariables, FolderSettings
-from components.manifests.control_plane_variables import ControlPlaneVariables
+from components.manifests.control_plane_variables import CREATED, ControlPlaneVariables
 from components.manifests.knative import CALLER_ADDRESS_HEADER
 from components.manifests.server_variables import HttpVariables
 from components.settings import PlatformSettings
@@ -80,6 +81,12 @@ def service_environment(
         **to_variables(DeliverySettings, broker_uri=addresses.broker),
         **to_variables(FunctionSettings, domain="localhost", client_address_header=CALLER_ADDRESS_HEADER),
     }
+
+
+def declare_ownership(addresses: Addresses, variables: Mapping[str, str]) -> dict[str, str]:
+    """Return the variable that lets a control plane delete by prefix, if its storage is the emulator's."""
+    is_emulated = to_variables(StorageSettings, endpoint=addresses.storage).items() <= variables.items()
+    return to_variables(ControlPlaneVariables, storage_ownership=CREATED) if is_emulated else {}
 
 
 def write_outcome_key(addresses: Addresses, key: str) -> dict[str, str]:

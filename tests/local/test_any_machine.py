@@ -11,7 +11,7 @@ from kn_common.loopback import LOOPBACK_HOSTS, exempt_from_proxy
 from kn_common.state_storage.folder import FileBackend
 from local.emulator.node.paths import PathMap
 from local.processes import SERVICE, Session
-from local.settings import dead_letter_environment, service_environment
+from local.settings import dead_letter_environment, declare_ownership, service_environment
 
 
 @pytest.mark.virtual_clock
@@ -61,3 +61,10 @@ def test_folder_survives_urls_and_variables(here, tmp_path, name):
 
     assert (url.isascii(), (data / "state/key").read_bytes()) == (True, b"state")
     assert paths.translate_image(f"{data}:/bin") == f"{data}:/bin"
+
+
+def test_only_the_emulators_buckets_count_as_created(here):
+    variables = service_environment(here, 1)
+
+    assert declare_ownership(here, variables) == {"STORAGE_OWNERSHIP": "created"}
+    assert declare_ownership(here, variables | {"S3_ENDPOINT": "http://127.0.0.1:9000"}) == {}

@@ -11,7 +11,6 @@ from automation.functions import serialization
 from automation.metering.meter import UsageMeter
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from automation.retention.ownership import OWNER_KEY, BucketOwnership
-from automation.settings import AutomationSettings
 from components import naming
 from components.settings.approval_rules import GateSettings
 from kn_lambda.errors import Exit
@@ -42,8 +41,8 @@ def damage(world, name, part="record"):
         next(Path(world.settings.backend_url).glob(f".pulumi/stacks/*/{stack}.json")).write_text("?")
 
 
-async def test_shared_bucket_loses_only_what_records_name_until_it_is_claimed(world, monkeypatch):
-    monkeypatch.setattr(AutomationSettings, "has_created_buckets", False)
+async def test_shared_bucket_loses_only_what_records_name_until_it_is_claimed(make):
+    world = make(Platform, settings={"storage_ownership": ""})
     world.objects.objects |= dict.fromkeys(FOREIGN_KEYS, b"{}\n")
     world.store.objects[world.settings.source_bucket, SOURCE] = b""
     world.store.objects[world.settings.context_bucket, UPLOAD] = b""

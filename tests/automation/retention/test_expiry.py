@@ -13,7 +13,6 @@ from automation.events.model import JobStart
 from automation.functions import serialization
 from automation.retention.ownership import OWNER_KEY
 from automation.secrets.secret_changes import OpenChange
-from automation.settings import AutomationSettings
 from components import naming
 from components.settings.approval_rules import GateSettings
 from service.http.cloudevents import serialize_message
@@ -177,10 +176,7 @@ async def test_history_and_failure_summary_follow_the_retention_period(days, cou
         (OWNER_KEY, "claimed", False),
     ],
 )
-async def test_existing_bucket_expires_only_with_its_owner_object(
-    existing, ownership, expires, world, monkeypatch
-):
-    monkeypatch.setattr(AutomationSettings, "has_created_buckets", False)
+async def test_existing_bucket_expires_only_with_its_owner_object(existing, ownership, expires, world):
     if existing:
         world.parts.objects.put(existing, b"s3://other-state", "text/plain")
     world.reconfigure(storage_ownership=ownership)
