@@ -88,6 +88,8 @@ class RabbitmqDeadLetterStore:
     def __init__(self, settings: RabbitmqSettings) -> None:
         self._settings = settings
         self._connection = ReconnectingConnection(settings.server)
+        self._shares_connection = ReconnectingConnection(settings.server)
+        """An error closes a connection. During an upgrade, announcements can lack their permission."""
 
     async def put(self, message: AmqpMessage) -> None:
         """Publish, and return when a quorum of nodes has the message."""
@@ -107,14 +109,14 @@ class RabbitmqDeadLetterStore:
     async def announce_shares(self, body: bytes) -> None:
         if not self._settings.internal_queue:
             return
-        async with (
-            self._translate_errors(),
-            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._connection.channel() as channel,
-        ):
-            with suppress(ChannelNotFoundEntity):  # The first consumer that needs the exchange creates it.
-                exchange = await channel.get_exchange(shares_exchange(self._settings.target_queue))
-                await exchange.publish(aio_pika.Message(body), "", mandatory=False)
+        exchange = shares_exchange(self._settings.target_queue)
+        try:
+            async with asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
+                await self._shares_connection.publish(aio_pika.Message(body), exchange, "", mandatory=False)
+        except AMQP_ERRORS as error:
+            await self._shares_connection.disconnect()
+            if not isinstance(error, ChannelNotFoundEntity):  # The first consumer creates the exchange.
+                raise DeadLetterStoreUnavailable(f"cannot publish to the exchange {exchange}") from error
 
     async def depth(self) -> int:
         return await self._message_count(self._settings.queue)
@@ -151,6 +153,7 @@ class RabbitmqDeadLetterStore:
 
     async def close(self) -> None:
         await self._connection.disconnect()
+        await self._shares_connection.disconnect()
 
     @asynccontextmanager
     async def _translate_errors(self, queue: str = "dead-letter") -> AsyncIterator[None]:

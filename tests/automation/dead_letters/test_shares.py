@@ -1,12 +1,18 @@
 """The tenants' shares of a dead-letter queue with the default limits."""
 
+import contextlib
 import time
 from collections import Counter
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
+import pytest
+from aiormq.exceptions import ChannelAccessRefused, ChannelNotFoundEntity
+
+from automation.dead_letters import rabbitmq
 from automation.dead_letters.model import failure_attributes, to_stored_message
 from automation.dead_letters.shares import DeadLetterShares, QueueUsage
-from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStoreUnavailable
 from automation.dead_letters.views import describe
 from automation.events.http_event import HttpEvent
 from automation.events.outcome_events import SUCCESS
@@ -92,3 +98,18 @@ def test_refusal_cannot_be_listed_under_another_tenants_function():
     letters = [build_letter(tenant, 400, response, type=SUCCESS) for tenant in ("acme", "other")]
 
     assert [letter.listed_under for letter in letters] == ["acme/pay", ""]
+
+
+@cases(missing_permission=(ChannelAccessRefused, True), no_consumer_yet=(ChannelNotFoundEntity, False))
+async def test_failed_announcement_keeps_the_connection_for_dead_letters(error, is_reported, monkeypatch):
+    letters, announcements = AsyncMock(), AsyncMock()
+    announcements.publish.side_effect = error()
+    monkeypatch.setattr(rabbitmq, "ReconnectingConnection", Mock(side_effect=[letters, announcements]))
+    store = rabbitmq.RabbitmqDeadLetterStore(Mock(target_queue="events"))
+    reported = pytest.raises(DeadLetterStoreUnavailable, match="events-replicas-shares")
+
+    with reported if is_reported else contextlib.nullcontext():
+        await store.announce_shares(b"{}")
+
+    assert not letters.mock_calls
+    announcements.disconnect.assert_awaited_once()
