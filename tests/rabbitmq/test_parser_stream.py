@@ -8,6 +8,7 @@ from collections import Counter
 
 import httpx
 
+from automation.dead_letters.causes import QUEUE_FULL
 from automation.dead_letters.display import function_of
 from benchmarks.parsers.environment import CONSUMER, CONTROL_PLANE, DEAD_LETTERS, start_environment
 from kn_lambda import Client, ClientError
@@ -99,7 +100,11 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
     for block in stream.accepted:
         assert block.errors.keys() - (block.discarded & {"slow", "suspended"}) == {"broken", "retried"}
     assert {tenant for block in stream.accepted for tenant in block.discarded} >= {"broken", "retried"}
-    assert {*map(function_of, letters)} - {"slow/parser", "suspended/parser"} == {
+    # An outcome that overflows its backlog has had no callback, so only its subject names the function.
+    unhealthy = {f"lambda-{tenant}-parser" for tenant in ("refused", "slow", "suspended")}
+    others = [one for one in letters if not (one["cause"] == QUEUE_FULL and one["subject"] in unhealthy)]
+    assert [letter for letter in others if not function_of(letter)] == []
+    assert {*map(function_of, others)} - {"slow/parser", "suspended/parser"} == {
         "broken/parser",
         "retried/parser",
         "refused/parser",
