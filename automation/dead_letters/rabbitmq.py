@@ -122,12 +122,8 @@ class RabbitmqDeadLetterStore:
         return await self._message_count(self._settings.queue)
 
     async def _message_count(self, name: str) -> int:
-        async with (
-            self._translate_errors(),
-            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._connection.channel() as channel,
-        ):
-            queue = await channel.get_queue(name, ensure=True)
+        async with self._translate_errors(), asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
+            queue = await self._connection.query(lambda channel: channel.get_queue(name, ensure=True))
             return queue.declaration_result.message_count or 0
 
     async def poison_depth(self) -> int:
@@ -144,12 +140,8 @@ class RabbitmqDeadLetterStore:
     async def check(self) -> None:
         """Check that RabbitMQ responds and has the exchange and the queue."""
         await self.depth()
-        async with (
-            self._translate_errors(),
-            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._connection.channel() as channel,
-        ):
-            await channel.get_exchange(self._settings.exchange, ensure=True)
+        async with self._translate_errors(), asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
+            await self._connection.query(lambda channel: channel.get_exchange(self._settings.exchange))
 
     async def close(self) -> None:
         await self._connection.disconnect()

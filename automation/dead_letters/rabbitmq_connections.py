@@ -61,6 +61,8 @@ class ReconnectingConnection:
         self._server = server
         self._connection: AbstractConnection | None = None
         self._publish_channel: AbstractChannel | None = None
+        self._query_channel: AbstractChannel | None = None
+        self._query_lock = asyncio.Lock()
         self._connect_lock = asyncio.Lock()
 
     async def publish(
@@ -74,6 +76,23 @@ class ReconnectingConnection:
         await self._with_reconnect(
             partial(self._publish, message, exchange, routing_key, mandatory=mandatory)
         )
+
+    async def query(self, request: Callable[[AbstractChannel], Awaitable[_Result]]) -> _Result:
+        """Send a request that changes nothing. Raises what `channel` raises.
+
+        Periodic requests share one channel, because aio-pika keeps memory for each until the connection ends.
+        """
+
+        async def send() -> _Result:
+            async with self._query_lock:
+                channel, self._query_channel = self._query_channel, None
+                if channel is None or channel.is_closed:
+                    channel = await self._open_channel()
+                result = await request(channel)  # An error or a cancellation closes the channel.
+                self._query_channel = channel
+                return result
+
+        return await self._with_reconnect(send)
 
     async def channel(self) -> AbstractChannel:
         """Return a new channel. Raises one of AMQP_ERRORS, after which `disconnect` must be called."""
@@ -114,6 +133,7 @@ class ReconnectingConnection:
     async def disconnect(self) -> None:
         """Close the connection. The next call opens a new one."""
         connection, self._connection, self._publish_channel = self._connection, None, None
+        self._query_channel = None
         if connection is not None:
             with suppress(*AMQP_ERRORS):  # the connection is not used again
                 async with asyncio.timeout(CONNECT_SECONDS):

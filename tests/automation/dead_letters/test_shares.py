@@ -113,3 +113,14 @@ async def test_failed_announcement_keeps_the_connection_for_dead_letters(error, 
 
     assert not letters.mock_calls
     announcements.disconnect.assert_awaited_once()
+
+
+async def test_periodic_requests_share_one_channel(monkeypatch):
+    open_channel = AsyncMock(return_value=AsyncMock(is_closed=False))
+    monkeypatch.setattr(rabbitmq.ReconnectingConnection, "_open_channel", open_channel)
+    store = rabbitmq.RabbitmqDeadLetterStore(Mock())
+
+    for request in (store.depth, store.poison_depth, store.check, store.depth):
+        await request()
+
+    open_channel.assert_awaited_once()
