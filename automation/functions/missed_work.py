@@ -59,7 +59,9 @@ def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
     for tenant, counts in by_size[:_MAX_NAMED_TENANTS]:
         name = max(counts, key=counts.__getitem__, default=tenant)
         label = stages.format_name(name) if counts else f"Tenant {tenant}"
-        purge = Remedy(label="Purge the tenant's dead letters", command=f"dlq purge {_select_stage(name)}")
+        purge = Remedy(
+            label="Purge the tenant's dead letters", command=f"dlq purge --tenant {_select_stage(name)}"
+        )
         yield Condition(
             reason=Reason.DEAD_LETTER_SHARE,
             level=Level.ASKS if report.discards else Level.FAILED,
@@ -77,12 +79,15 @@ def _owner_of(name: str) -> str:
 
 
 def _build_view_remedy(name: str) -> Remedy:
-    return Remedy(label="View dead letters", command=f"dlq ls {_select_stage(name)}", page="dead-letters")
+    return Remedy(
+        label="View dead letters", command=f"dlq ls --tenant {_select_stage(name)}", page="dead-letters"
+    )
 
 
 def _select_stage(name: str) -> str:
+    """Return the value of `--tenant`, followed by the flag for a stage."""
     tenant, stage = stages.split_tenant(name.partition("/")[0])
-    return f"--tenant {tenant}" + (f" --stage {stage}" if stage else "")
+    return tenant + (f" --stage {stage}" if stage else "")
 
 
 def schedule_conditions(name: str, missed: Mapping[str, datetime.datetime]) -> Iterator[Condition]:

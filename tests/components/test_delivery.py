@@ -54,13 +54,15 @@ def test_broker_uses_rabbitmq_and_long_timeout():
     "kind", [*EVENT_TYPES, *(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))]
 )
 def test_control_plane_has_trigger_for_each_type(kind):
-    """The ping Trigger matches only function schedules. A separate `delivery` would add a dispatcher."""
+    """The ping Trigger matches only function schedules. Its own dead-letter sink would add a dispatcher."""
     ours = {"knativelambda": "schedule"} if kind == "dev.knative.sources.ping" else {}
     service = {"apiVersion": "v1", "kind": "Service", "name": "knative-lambda-builder"}
+    retries = {"retry": 55, "backoffPolicy": "linear", "backoffDelay": "PT1S", "timeout": "PT30S"}
     assert environment_with("schedulerUri")[f"eventing-{kind}-trigger"]["spec"] == {
         "broker": "knative-lambda-broker-dev",
         "filter": {"attributes": {"type": kind, **ours}},
         "subscriber": {"ref": {**service, "namespace": "knative-lambda-dev"}},
+        **({"delivery": retries} if ".response." in kind else {}),
     }
 
 

@@ -206,7 +206,7 @@ def find(pods, kept):
         result = await correlated.find("order-42", time.time_ns() - since, time.time_ns() - until)
         return [(step.function.parser_id, step.line.text) for step in result.steps], result.complete
 
-    correlated = CorrelatedLogs(pods, kept, Mock(ids=lambda: [ORDERS, PRICES, OTHER]))
+    correlated = CorrelatedLogs(pods, kept, Mock(ids=lambda skip_unreadable: [ORDERS, PRICES, OTHER]))
     yield find
     correlated.close()
 
