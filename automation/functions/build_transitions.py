@@ -346,6 +346,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild, spec: Spec) -> B
         serves=prepared.serves,
         detection_version=prepared.detection_version,
         records=RecordSupport.KNOWN,
+        redacts_secrets=True,
         proxy=prepared.proxy,
         correlation_id=meta.correlation_id,
         traceparent=meta.traceparent or "",

@@ -34,6 +34,7 @@ from components.manifests.function_connections import FUNCTIONS, FUNCTIONS_URL
 from components.manifests.function_variables import (
     RESERVED,
     RESERVED_IF_DURABLE,
+    SECRET_NAMES,
     DurableVariables,
     PublicVariables,
     default_aws_variables,
@@ -275,6 +276,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         if reference.name not in reserved
     }
     defaults |= build_notifi_variables(settings.function_notifi_namespace)
+    if secrets and handler and deployment.redacts_secrets:
+        defaults[SECRET_NAMES] = ",".join(sorted(secrets))
     variables = {
         **handler_variable,
         "TIMEOUT_SECONDS": str(scalars["timeout_seconds"]),

@@ -71,9 +71,10 @@ class Build:
     is_replaced: bool = False
     """Whether another change has followed its cancellation, so that a retry must not have its spec."""
     serves: str = ""
-    """This field and the next three are as in Deployment."""
+    """This field and the next four are as in Deployment."""
     detection_version: int | None = None
     records: RecordSupport | None = None
+    redacts_secrets: bool | None = None
     proxy: Proxy | None = None
     correlation_id: str
     traceparent: str = ""
@@ -262,6 +263,8 @@ class Deployment:
     """Version of the rules that chose the handler. None if an earlier release chose it."""
     records: RecordSupport | None = None
     """Whether the image sends invocation records. None if an earlier release deployed it."""
+    redacts_secrets: bool | None = None
+    """Whether its wrapper needs the names of secrets. Others get none, so an upgrade creates no revisions."""
     proxy: Proxy | None = None
     """The proxy in front of a Dockerfile's program.
 
@@ -479,6 +482,14 @@ class Cancellation:
     """Time of the cancel event. A build that is requested later with this ID may start."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class PendingCallback:
+    """A scheduler's request whose code is built, but is neither ready nor has failed."""
+
+    context_id: str
+    content_hash: str
+
+
 class Phase(enum.StrEnum):
     """Phase of a function, derived from the rest of its state."""
 
@@ -547,6 +558,7 @@ class FunctionState:
     """Last few early cancellations, oldest first."""
     outbox: tuple[OutboxEvent, ...] = ()
     """Unsent events about recorded changes, in send order."""
+    pending_callbacks: tuple[PendingCallback, ...] = ()
     pending_approval: PendingApproval | None = field(default=None, metadata={STORED_AS: "parked"})
     """The event whose plan is pending approval, or None."""
     drift: Drift | None = None

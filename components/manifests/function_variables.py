@@ -53,6 +53,9 @@ class PublicVariables:
 RETRY_ERRORS: Final = "KNATIVE_LAMBDA_RETRY_ERRORS"
 """The variable with `spec.retries.errors`."""
 
+SECRET_NAMES: Final = "KNATIVE_LAMBDA_SECRETS"  # noqa: S105 - a name
+"""The variable that lists the variables whose values a wrapper removes from errors."""
+
 RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "K_CONFIGURATION",
     "K_REVISION",

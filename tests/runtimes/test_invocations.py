@@ -167,7 +167,7 @@ def test_handler_uses_project_and_returns_json(do, text, result):
         ("new Money()", "a Money"),
         ("new Date(NaN)", "an invalid Date"),
         ("new Map([[1, 2]])", "a Map"),
-        ("1n", "a BigInt"),
+        ("new BigInt64Array(2)", "a BigInt64Array"),
     ],
 )
 def test_unserializable_value_is_named_with_path(do, text, name):

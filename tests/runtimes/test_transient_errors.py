@@ -25,12 +25,14 @@ import "fmt"
 type Failure struct {
 	Message, State string
 	StatusCode     int
+	Code           int
 	Marked         *bool `json:"retryable"`
 }
 type databaseError struct{ Failure }
 type markedError struct{ Failure }
 
 func (f Failure) Error() string          { return f.Message }
+func (f Failure) ErrorCode() int         { return f.Code }
 func (e databaseError) SQLState() string { return e.State }
 func (e markedError) Retryable() bool    { return *e.Marked }
 
@@ -68,6 +70,8 @@ def aws(code, status=400):
         ({}, "response", aws("ThrottlingException"), aws("AccessDenied")),
         ({}, "response", aws("InternalError", 500), {"Error": "of another library"}),
         ({"headers": {}}, "http_status", 429, 402),
+        ({}, "rpc_response", {"error": {"code": -32005}}, {"error": {"code": -32602}}),
+        ({}, "message", {"code": -32005}, {"code": -32602}),
     ],
     nodejs=[
         ({}, "code", "57P01", "23505"),
@@ -77,6 +81,9 @@ def aws(code, status=400):
         ({"details": ""}, "code", 14, 5),
         ({"$metadata": {"httpStatusCode": 400}}, "name", "ThrottlingException", "AccessDenied"),
         ({}, "$metadata", {"httpStatusCode": 503}, {"httpStatusCode": 404}),
+        ({}, "code", "TIMEOUT", "CALL_EXCEPTION"),
+        ({}, "error", {"code": -32005}, {"code": -32602}),
+        ({}, "serverError", {"code": "ECONNREFUSED"}, {"code": "CERT_HAS_EXPIRED"}),
     ],
     go=[
         ({}, "state", "57P01", "23505"),
@@ -86,6 +93,7 @@ def aws(code, status=400):
         ({}, "message", "rpc error: code = Unavailable desc = x", "rpc error: code = NotFound desc = x"),
         ({}, "message", "api error ThrottlingException: x", "api error AccessDenied: x"),
         ({}, "statusCode", 503, 404),
+        ({}, "code", -32005, -32602),
     ],
 )
 def test_code_decides_whether_an_error_is_retried(language, shape, field, transient, permanent, shared):

@@ -31,7 +31,8 @@ type eventRefused struct {
 }
 
 func (e *eventRefused) Error() string {
-	excerpt := strings.Join(strings.Fields(string(e.body[:min(len(e.body), maxErrorBodyBytes)])), " ")
+	body := redactSecrets(string(e.body))
+	excerpt := strings.Join(strings.Fields(body[:min(len(body), maxErrorBodyBytes)]), " ")
 	return fmt.Sprintf("events and invocations are sent to a web application as POST /, which returned %d: %s", e.status, excerpt)
 }
 

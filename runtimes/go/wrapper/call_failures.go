@@ -81,7 +81,7 @@ func fromError(err error) *failure {
 			code = "RUNTIME_ERROR"
 		}
 	}
-	failed := &failure{code: code, message: truncateMessage(formatError(err)) + writablePathHint(err), kind: kind, status: 422}
+	failed := &failure{code: code, message: truncateMessage(redactSecrets(formatError(err))) + writablePathHint(err), kind: kind, status: 422}
 	if kind == "network" && isTimeout(err) {
 		if address := pendingAddress(); address != "" {
 			failed.message += "; " + blockedConnectionHint(address)
@@ -97,7 +97,7 @@ func fromError(err error) *failure {
 	if errors.As(err, &panicErr) {
 		failed.stack = panicErr.stack
 	} else if errors.As(err, &programErr) {
-		failed.stack = programErr.Stack
+		failed.stack = redactSecrets(programErr.Stack)
 	}
 	return failed
 }
@@ -149,7 +149,7 @@ func resultNotJSON(path string, err error) *failure {
 	}
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s%s; %s", path, reason, remedy)
-	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(message), status: 422, kind: "runtime"}
+	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(redactSecrets(message)), status: 422, kind: "runtime"}
 }
 
 // resultTooLarge is the failure for a result that exceeds the Broker's size limit. It is not retryable.
@@ -161,7 +161,7 @@ func resultTooLarge(size int) *failure {
 
 // badResponse is the failure for a web request whose response is a 5xx or cannot be sent.
 func badResponse(message string) *failure {
-	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(message), status: 500, kind: "runtime"}
+	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(redactSecrets(message)), status: 500, kind: "runtime"}
 }
 
 func classify(err error) (code, kind string) {

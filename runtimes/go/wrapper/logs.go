@@ -99,6 +99,9 @@ func (l *logHandler) Enabled(_ context.Context, level slog.Level) bool { return 
 
 // Handle writes the record in one system call, so that lines and prints never mix.
 func (l *logHandler) Handle(ctx context.Context, record slog.Record) error {
+	if record.Level >= slog.LevelWarn {
+		record.Message = redactSecrets(record.Message)
+	}
 	line := l.begin(make([]byte, 0, lineBytes), record.Time, record.Level, record.Message)
 	current, _ := ctx.Value(invocationKey{}).(*invocation)
 	elapsed := ""
@@ -248,7 +251,7 @@ func appendValue(line []byte, value slog.Value) []byte {
 	}
 	raw := value.Any()
 	if err, isError := raw.(error); isError {
-		return appendString(line, fmt.Sprint(err)) // fmt.Sprint also handles a nil pointer
+		return appendString(line, redactSecrets(fmt.Sprint(err))) // fmt.Sprint also handles a nil pointer
 	}
 	if encoded, err := json.Marshal(raw); err == nil {
 		return append(line, encoded...)

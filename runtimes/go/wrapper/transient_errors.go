@@ -11,9 +11,12 @@ import (
 )
 
 // Recognizes the temporary errors of common client libraries by their codes, without importing them.
+// Such lists are never complete, so these are closed. For other libraries, there is `retries: {errors: all}`.
 //
 // Most libraries put the code into the error's text. Only that text is left when the error comes from a program
 // behind the proxy. The patterns are compiled at the first error, to keep cold starts fast.
+
+const jsonRPCLimitExceeded = -32005
 
 var transientText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(
@@ -31,6 +34,10 @@ func hasTransientCode(err error) bool {
 	var database interface{ SQLState() string }
 	if errors.As(err, &database) {
 		return transientText().MatchString("(SQLSTATE " + database.SQLState() + ")")
+	}
+	var rpcErr interface{ ErrorCode() int }
+	if errors.As(err, &rpcErr) && rpcErr.ErrorCode() == jsonRPCLimitExceeded {
+		return true
 	}
 	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
 		if isTransientStatus(readHTTPStatus(cause)) {

@@ -15,6 +15,7 @@ const fetchHandlers = require('./fetch_handlers');
 const { isText } = require('./function_urls');
 const { expectsAssignedPort } = require('./listening_ports');
 const { quote } = require('./replies');
+const { redactSecrets } = require('./secret_values');
 
 const NODE_LISTENER_SIGNATURE = /^[^(]*\(\s*_?req(?:uest)?\b[^,)]*,\s*res(?:ponse)?\b/; // the arguments of a listener
 const ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time'];
@@ -38,7 +39,7 @@ class EventRefused extends Error {
   name = 'EventRefused';
 
   constructor(status, body) {
-    const excerpt = body.toString('utf8', 0, MAX_ERROR_BODY_BYTES).trim().replace(/\s+/g, ' ');
+    const excerpt = Buffer.from(redactSecrets(body)).toString('utf8', 0, MAX_ERROR_BODY_BYTES).trim().replace(/\s+/g, ' ');
     super(`events and invocations are sent to a web application as POST /, which returned ${status}: ${excerpt}`);
     this.retryable = status === 408 || status === 429 || status >= 500;
   }

@@ -15,6 +15,7 @@
 
 const { causesOf, isObject, nameOf, stackOf, formatError } = require('./error_texts');
 const { pendingAddress } = require('./pending_connections');
+const { redactSecrets } = require('./secret_values');
 const { hasTransientCode } = require('./transient_errors');
 
 const MAX_MESSAGE_CHARACTERS = 2000;
@@ -23,7 +24,7 @@ const RETRIES_ALL = process.env.KNATIVE_LAMBDA_RETRY_ERRORS === 'all';
 
 const VALIDATION = /^(?:TypeError|RangeError|SyntaxError|URIError|.*ValidationError|ZodError)$/;
 const NETWORK =
-  /^(?:ECONN.*|EPIPE|ETIMEDOUT|EAI_.*|ENOTFOUND|EHOST.*|ENET.*|ESOCKET.*|UND_ERR_(?:SOCKET|CLOSED|DESTROYED|.*_TIMEOUT))$/;
+  /^(?:ECONN.*|EPIPE|ETIMEDOUT|TIMEOUT|EAI_.*|ENOTFOUND|EHOST.*|ENET.*|ESOCKET.*|UND_ERR_(?:SOCKET|CLOSED|DESTROYED|.*_TIMEOUT))$/;
 // Class names that indicate a network failure, in Node.js or any client library.
 const NETWORK_CLASS_NAME = new RegExp(
   '(?:(?:Connect(?:ion)?|Disconnected|Network|ServerSelection|Socket|Tim(?:eo|edO)ut)' +
@@ -124,7 +125,7 @@ function resultTooLarge(size, limit) {
 
 /** The response to a web request is a 5xx or cannot be sent. */
 function badResponse(message) {
-  return failure('RUNTIME_ERROR', message, false, 500, 'runtime');
+  return failure('RUNTIME_ERROR', redactSecrets(message), false, 500, 'runtime');
 }
 
 function failure(code, message, retryable, status, kind, stack = '') {

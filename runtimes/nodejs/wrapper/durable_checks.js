@@ -10,6 +10,7 @@ const { createServer } = require('node:http');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 const { trackInvocation } = require('./durable_calls');
 const { defineGlobal } = require('./publishing');
+const { redactSecrets } = require('./secret_values');
 
 const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
 const PLUGIN_LOAD_TIMEOUT_MS = 5000; // how long the SDK may take to load its plugins
@@ -23,11 +24,21 @@ const UNSUPPORTED_SDK_ERROR = 'this SDK version cannot replay without running st
 function withReplayChecks(handler, wanted, code) {
   const call = (event, context) => {
     if (event?.[CHECKS]) return check({ calls: event[CHECKS], wanted, code }, context.signal);
-    const outputPromise = handler.call(event, context);
-    if (typeof outputPromise?.then === 'function') trackInvocation(event, outputPromise);
+    const output = handler.call(event, context);
+    if (typeof output?.then !== 'function') return output;
+    const outputPromise = output.then(redactError);
+    trackInvocation(event, outputPromise);
     return outputPromise;
   };
   return { ...handler, call };
+}
+
+/** Return the SDK's output without secrets in its error. The SDK returns a failed run as a value. */
+function redactError(output) {
+  const error = output?.Error;
+  if (error?.ErrorMessage) error.ErrorMessage = redactSecrets(error.ErrorMessage);
+  if (Array.isArray(error?.StackTrace)) error.StackTrace = error.StackTrace.map(redactSecrets);
+  return output;
 }
 
 /** Return how each invocation would end. `unfit` gives the reason if that cannot be determined. */

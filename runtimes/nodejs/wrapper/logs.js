@@ -5,6 +5,7 @@
 const fs = require('node:fs');
 const { format } = require('node:util');
 const { isError, stackOf, formatError } = require('./error_texts');
+const { redactSecrets } = require('./secret_values');
 const { LEVELS } = require('./settings');
 
 const RESERVED_FIELDS = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
@@ -78,7 +79,7 @@ function flush() {
 function write(level, name, message, fields, context) {
   if (RANK[level] < threshold) return;
   flush();
-  emit(formatLine(level, name, message, fields, context));
+  emit(formatLine(level, name, RANK[level] >= RANK.warning ? redactSecrets(message) : message, fields, context));
 }
 
 /** Log an error from background work. It does not affect other invocations, so the function keeps running. */

@@ -26,10 +26,19 @@ function outcomeOf(value, isLegacy = false) {
 /** Return { json }, or { fault } with the reason why a value is not JSON-serializable. */
 function serialize(value, isLegacy = false) {
   try {
-    const json = JSON.stringify(value === undefined ? null : value);
+    const json = stringify(value === undefined ? null : value);
     return { json, fault: json === undefined || SUSPECT.test(json) ? findInvalidValue(value, isLegacy) : '' };
   } catch (error) {
     return { fault: reasonOf(value, isLegacy, error) || 'it cannot be converted' };
+  }
+}
+
+/** Write a BigInt as a decimal string, which loses no digit. A replacer is slow, so only a second attempt has one. */
+function stringify(value) {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return JSON.stringify(value, (key, item) => (typeof item === 'bigint' ? String(item) : item));
   }
 }
 
@@ -50,7 +59,6 @@ function reasonOf(value, isLegacy, error) {
 function findInvalidValue(original, isLegacy, path = '', key = '', ancestors = []) {
   const describe = (kind) => `${path.replace(/^\./, '') || 'it'} is ${kind}`;
   const value = typeof original?.toJSON === 'function' ? original.toJSON(key) : original;
-  if (typeof value === 'bigint') return describe('a BigInt');
   if (typeof value === 'number') return Number.isFinite(value) ? '' : describe(String(value));
   if (!path && (typeof value === 'function' || typeof value === 'symbol')) return describe(`a ${typeof value}`);
   if (value === null && original !== null && tagOf(original) === 'Date' && !isLegacy) return describe('an invalid Date');

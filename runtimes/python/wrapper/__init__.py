@@ -9,7 +9,8 @@ Modules, lowest layer first:
 - HTTP: `limits`, `http11` (parser), `body_encodings`, `pending_connections`, `server` (sockets and threads).
 - Input: `settings`, `events` (CloudEvents decoding), `context` (the handler's second argument).
 - Logging: `own_loggers`, `logs`.
-- Handlers: `call_failures` (error classes) with `transient_errors`, `handlers` (loading), `mixed_events` (the
+- Handlers: `call_failures` (error classes) with `transient_errors` and `secret_values`,
+  `handlers` (loading), `mixed_events` (the
   legacy first argument).
 - Invocation: `crashes` (crash isolation), `main_thread`, `thread_affinity`, `module_context`, `results` (JSON
   encoding), `invoker` (timeouts).

@@ -20,6 +20,7 @@ from .function_urls import is_text
 from .handlers import Handler
 from .http11 import Request
 from .replies import quote
+from .secret_values import redact_secrets
 
 if TYPE_CHECKING:
     from .asgi import Asgi
@@ -34,6 +35,7 @@ class EventRefused(Exception):
     __module__ = "builtins"  # Error messages show only the class name.
 
     def __init__(self, status: int, body: bytes) -> None:
+        body = redact_secrets(body.decode(errors="replace")).encode()
         excerpt = " ".join(body[:_MAX_ERROR_BODY_BYTES].decode(errors="replace").split())
         super().__init__(
             f"events and invocations are sent to a web application as POST /, which returned {status}: "

@@ -20,6 +20,7 @@ import traceback
 from typing import Any, NamedTuple
 
 from .pending_connections import pending_address
+from .secret_values import redact_secrets
 from .transient_errors import has_transient_code
 
 _NETWORK_ERRNOS = frozenset(
@@ -120,7 +121,7 @@ def _format_stack(error: BaseException) -> str:
     """Format a traceback of limited length. Messages are truncated first to keep the last frames."""
     parts = (
         part if len(part) <= MAX_MESSAGE_CHARACTERS else f"{part[:MAX_MESSAGE_CHARACTERS]}…\n"
-        for part in traceback.format_exception(error)
+        for part in map(redact_secrets, traceback.format_exception(error))
     )
     stack, half = "".join(parts), MAX_STACK_CHARACTERS // 2
     return stack if len(stack) <= MAX_STACK_CHARACTERS else f"{stack[:half]}\n[…]\n{stack[-half:]}"
@@ -193,7 +194,7 @@ def result_too_large(size: int, limit: int) -> Failure:
 
 def bad_response(message: str) -> Failure:
     """Return the failure of an HTTP request whose response is a server error, or cannot be sent."""
-    return Failure(Code.RUNTIME, message, False, 500, "runtime")
+    return Failure(Code.RUNTIME, redact_secrets(message), False, 500, "runtime")
 
 
 def _causes(error: BaseException) -> list[BaseException]:
@@ -257,8 +258,9 @@ def _format_exception(error: BaseException) -> str:
 
 def _error_message(error: BaseException) -> str:
     if isinstance(error, SystemExit):
-        return f"the handler called sys.exit({error.code!r}); return a result or raise an error instead"
-    text = _format_exception(error)[:MAX_MESSAGE_CHARACTERS]
+        argument = redact_secrets(repr(error.code))
+        return f"the handler called sys.exit({argument}); return a result or raise an error instead"
+    text = redact_secrets(_format_exception(error))[:MAX_MESSAGE_CHARACTERS]
     return text + hint_for_error(error, text)
 
 

@@ -17,6 +17,7 @@ from typing import Any
 from .context import Context
 from .durable_calls import InvocationReporter
 from .handlers import Handler
+from .secret_values import redact_secrets
 
 CHECKS = "DurableExecutionChecks"
 """The key in an invocation's data that the control plane uses to request replays."""
@@ -50,10 +51,20 @@ class DurableHandler(Handler):
     def _run(self, data: Any, context: Context) -> Any:
         reporter, output = InvocationReporter(os.environ["AWS_ENDPOINT_URL_LAMBDA"], data), None
         try:
-            output = super().__call__(data, context)
+            output = _redact_error(super().__call__(data, context))
         finally:
             reporter.end(output if isinstance(output, dict) else None)
         return output
+
+
+def _redact_error(output: Any) -> Any:
+    """Return the SDK's output without secrets in its error. The SDK returns a failed run as a value."""
+    if isinstance(output, dict) and isinstance(error := output.get("Error"), dict):
+        if message := error.get("ErrorMessage"):
+            error["ErrorMessage"] = redact_secrets(str(message))
+        if stack := error.get("StackTrace"):
+            error["StackTrace"] = [redact_secrets(str(line)) for line in stack]
+    return output
 
 
 def _find_sdk_wrapper(function: Any) -> Any:
@@ -109,7 +120,7 @@ def _replay(decorated: Any, function: Any, context: Any, invocation: Mapping[str
         output = {"Status": "FAILED", "Error": problem}
     finally:
         _replays.reset(token)
-    return {"status": output["Status"], "error": output.get("Error"), "next": guard.next}
+    return {"status": output["Status"], "error": _redact_error(output).get("Error"), "next": guard.next}
 
 
 def _create_guard_plugin(sdk: str) -> Any:

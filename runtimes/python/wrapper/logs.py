@@ -23,6 +23,7 @@ from typing import Any
 
 from . import own_loggers
 from .context import Context, current, current_invocation
+from .secret_values import redact_secrets
 from .settings import Settings
 
 FLUSH_SECONDS = 0.02
@@ -61,8 +62,10 @@ class JsonFormatter(logging.Formatter):
             fields |= _invocation_fields(context)
             if record.name == "wrapper" and "duration_ms" in extra:
                 fields["invocation"]["duration_ms"] = extra.pop("duration_ms")
+        if record.levelno >= logging.WARNING:
+            fields["message"] = redact_secrets(fields["message"])
         if record.exc_info:
-            fields["stack"] = self.formatException(record.exc_info)
+            fields["stack"] = redact_secrets(self.formatException(record.exc_info))
         elif record.stack_info:
             fields["stack"] = record.stack_info
         reserved = (*fields, *_TRACE_FIELDS) if context else fields
@@ -264,6 +267,8 @@ def _make_serializable(value: Any, ancestors: tuple[int, ...]) -> Any:
 
 def _safe_str(value: Any) -> str:
     try:
+        if isinstance(value, BaseException):
+            return redact_secrets(str(value) or repr(value))
         return value.isoformat() if hasattr(value, "isoformat") else str(value) or repr(value)
     except Exception:  # The function's classes can raise anything.
         return f"<{type(value).__name__}>"

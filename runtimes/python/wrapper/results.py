@@ -1,7 +1,7 @@
 """Serializes handler results as JSON, or reports which value is not serializable."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .call_failures import Outcome, ResultNotJson, result_too_large
@@ -28,7 +28,7 @@ def invalid_value_path(value: Any) -> str:
     """Return the path to the first unserializable value, or "" if it is the top-level value."""
     path = ""
     while len(path) < MAX_PATH_CHARACTERS:
-        items: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else ()
+        items: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, Mapping) else ()
         items = enumerate(value) if isinstance(value, list | tuple) else items
         key, value = next(((key, item) for key, item in items if not _is_json(item)), (None, None))
         if key is None:
@@ -45,13 +45,17 @@ def _is_json(value: Any) -> bool:
     return True
 
 
-def _encode_special(value: object) -> str:
+def _encode_special(value: object) -> object:
     """Encode times (ISO 8601) and UUIDs as all runtimes do. As a string, a Decimal loses no digit."""
+    if isinstance(value, Mapping):
+        return dict(value)
     kinds = {(base.__module__, base.__name__) for base in type(value).__mro__}
     if kinds & _TIMES:
         return str(value.isoformat())  # type: ignore[attr-defined]
     if kinds & {("uuid", "UUID"), ("decimal", "Decimal")}:
         return str(value)
+    if isinstance(value, bytes) and any(name == "HexBytes" for _, name in kinds):
+        return f"0x{bytes.hex(value)}"  # Its own `hex` has the prefix only in some versions.
     raise TypeError(f"it contains a {type(value).__qualname__}")
 
 

@@ -1,4 +1,7 @@
-"""Recognizes the temporary errors of common client libraries by their codes, without importing them."""
+"""Recognizes the temporary errors of common client libraries by their codes, without importing them.
+
+Such lists are never complete, so these are closed. For other libraries, there is `retries: {errors: all}`.
+"""
 
 import re
 from typing import Any
@@ -14,6 +17,7 @@ _AWS_CODE = re.compile(
     r"|TransactionConflict|TransactionInProgress)"
 )
 """AWS sends most of these with status 400."""
+_JSON_RPC_LIMIT_EXCEEDED = -32005
 
 
 def has_transient_code(error: BaseException) -> bool:
@@ -34,6 +38,10 @@ def _is_transient(error: Any) -> bool:
     if classes & {"DatabaseError", "InterfaceError", "PostgresError"}:
         state = detail.get("C") if isinstance(detail, dict) else _read_first(error, "sqlstate", "pgcode")
         return bool(_SQLSTATE.fullmatch(str(state))) or getattr(error, "errno", detail) in _MYSQL_ERRORS
+    # web3.py has a node's error in `rpc_response`, and before version 7 in the argument of a ValueError.
+    rpc_error = (getattr(error, "rpc_response", None) or {}).get("error", detail)
+    if isinstance(rpc_error, dict) and rpc_error.get("code") == _JSON_RPC_LIMIT_EXCEEDED:
+        return True
     response = getattr(error, "response", None)
     if isinstance(response, dict) and "Error" in response:
         status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")

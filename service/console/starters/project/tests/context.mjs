@@ -26,7 +26,7 @@ function requireJson(key, value) {
     ArrayBuffer.isView(original) ||
     (typeof value === "object" && isOpaque && Object.keys(value).length === 0);
   if (isLost) throw new Error(`JSON cannot hold the value of "${key}"`);
-  return value;
+  return typeof value === "bigint" ? String(value) : value;
 }
 
 function isTime(value) {
