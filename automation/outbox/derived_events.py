@@ -16,13 +16,14 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from automation.events.json_text import JsonText
-from automation.events.model import BuildComplete, BuildFailed, BuildStart
+from automation.events.model import BuildComplete, BuildFailed
 from automation.events.outbox_events import PREFIX, Kind, OutboxEvent, derive_event_id
 from automation.events.types import LEGACY_TYPE_PREFIX
 from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionState, Phase
 from automation.outbox import cdevents, lifecycle_data
 from automation.outbox.alerts import alert_events
+from automation.outbox.build_callbacks import resolve_callbacks
 from automation.outbox.lifecycle_data import identity_fields, timestamp
 from automation.outbox.state_changes import (
     EventData,
@@ -46,6 +47,8 @@ class OutboxConfig:
     environment: str
     url_of: Callable[[str], str]
     """Returns the URL of a function by the name of its Knative Service."""
+    awaits_readiness: bool = False
+    """Whether a build's callback reports the deployment, and not only the image."""
 
 
 def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEvent, ...]:
@@ -55,7 +58,7 @@ def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEven
     function_events = _function_events(change.before, change.after, config.url_of(change.after.function.name))
     derived = [
         *_build_events(change),
-        *_callbacks_without_build(change),
+        *_callback_events(change, config),
         *function_events,
         *alert_events(change),
         *_audit_events(change),
@@ -93,24 +96,16 @@ def _build_events(change: StateChange) -> Iterator[EventData]:
         yield _lifecycle(
             f"build.{outcome}", lifecycle_data.build_data(change.after, build, outcome, change.now)
         )
-        error = "" if outcome == "completed" else build.message or build.reason or f"the build was {outcome}"
-        for context in build.contexts:
-            yield CALLBACK, scheduler_callback(context, not error, (), error), Kind.CALLBACKS
     if started := started_build(change):
         yield _lifecycle(
             "build.started", lifecycle_data.build_data(change.after, started, "started", change.now)
         )
 
 
-def _callbacks_without_build(change: StateChange) -> Iterator[EventData]:
-    """Yield callbacks for requests whose content is already deployed, so that no build follows."""
-    event, build = change.event, change.after.build
-    if not isinstance(event, BuildStart) or change.starts_approval:
-        return
-    waiting = build.contexts if build and build.is_live else ()
-    for context in event.contexts:
-        if context not in waiting:
-            yield CALLBACK, scheduler_callback(context, True, (), ""), Kind.CALLBACKS
+def _callback_events(change: StateChange, config: OutboxConfig) -> Iterator[EventData]:
+    callbacks = resolve_callbacks(change, awaits_readiness=config.awaits_readiness)
+    for context_id, error in callbacks.errors.items():
+        yield CALLBACK, scheduler_callback(context_id, not error, (), error), Kind.CALLBACKS
 
 
 def scheduler_callback(

@@ -17,6 +17,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionEvent
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.functions.state import FunctionState
+from automation.outbox.build_callbacks import resolve_callbacks
 from automation.outbox.derived_events import OutboxConfig, outbox_events
 from automation.outbox.sinks import MAX_DELAY_SECONDS, GuardedSink, Sinks, retry_delay
 from automation.outbox.state_changes import StateChange
@@ -186,16 +187,16 @@ class Outbox:
 
         Raises DependencyUnavailable if 256 events of this function are unsent.
         """
-        new_events = outbox_events(
-            StateChange(before=before, after=decided, event=event, now=now), self._config
-        )
+        change = StateChange(before=before, after=decided, event=event, now=now)
+        new_events = outbox_events(change, self._config)
         waiting = self._unsent(before)  # unsent events are retained in every transition
         if new_events and len(waiting) >= MAX_UNSENT:
             raise DependencyUnavailable(
                 f"{len(waiting)} events of {decided.function} are waiting to be sent to the Broker, which "
                 "is the limit; retry when the Broker is available"
             )
-        return replace(decided, outbox=(*waiting, *new_events))
+        callbacks = resolve_callbacks(change, awaits_readiness=self._config.awaits_readiness)
+        return replace(decided, outbox=(*waiting, *new_events), pending_callbacks=callbacks.pending)
 
     def schedule_recorded(self, stack: str, state: FunctionState) -> None:
         """Schedule the events of a state that has just been recorded. Returns immediately."""

@@ -178,7 +178,10 @@ def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
 def create_outbox(settings: AutomationSettings) -> Outbox:
     """Create the outbox from the settings."""
     config = OutboxConfig(
-        kinds=settings.outbox_kinds, environment=settings.environment, url_of=settings.url_of
+        kinds=settings.outbox_kinds,
+        environment=settings.environment,
+        url_of=settings.url_of,
+        awaits_readiness=settings.has_defaults("v0.5"),
     )
     return Outbox(config, create_sinks(settings))
 
