@@ -6,7 +6,8 @@ the Python version.
 
 import argparse
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from doctor import command as doctor_command
@@ -45,8 +46,34 @@ kn-lambda env new [FOLDER]
 |---|---|
 | `FOLDER` | The folder to create (default: platform). |
 """
+_STACK_OPERATIONS = ("preview", "up", "refresh", "destroy")
+_MIN_SHARING_COMMANDS = 7
 _CODE = re.compile(r"(`[^`]*`)")
 _FLAG = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
+
+
+class _SharedFlags:
+    """The flags that at least `minimum` commands describe alike. Their sections link to one table."""
+
+    def __init__(self, title: str, commands: Iterable[Sequence[argparse.Action]], minimum: int) -> None:
+        options = [action for actions in commands for action in actions if action.option_strings]
+        counts = Counter(map(_row, options))
+        self._actions = {row: action for action in options if counts[row := _row(action)] >= minimum}
+        self._title = title
+
+    def __contains__(self, action: argparse.Action) -> bool:
+        return _row(action) in self._actions
+
+    def render_section(self, level: int) -> str:
+        return (
+            f"{'#' * level} {self._title}\n\nEach command's section lists which of these it accepts.\n\n"
+            + _table("Flag", self._actions.values())
+        )
+
+    def render_link(self, actions: Iterable[argparse.Action]) -> str:
+        names = (next(filter(_FLAG.match, action.option_strings)) for action in actions)
+        anchor = self._title.lower().replace(" ", "-")
+        return f"[{self._title}](#{anchor}): {', '.join(f'`{name}`' for name in names)}\n"
 
 
 def render() -> str:
@@ -57,6 +84,8 @@ def render() -> str:
         "Every command accepts these flags, except for the `env` subcommands other than `restore`.\n"
     )
     blocks.append(_table("Flag", global_flags))
+    shared = _SharedFlags("Common flags", map(_declared_actions, flags.FLAGS.values()), _MIN_SHARING_COMMANDS)
+    blocks.append(shared.render_section(2))
     for name, (summary, function) in COMMANDS.items():
         heading = f"{'#' * (len(name.split()) + 1)} kn-lambda {name}\n"
         aliases = [f"kn-lambda {alias}" for alias, target in ALIASES.items() if target == name]
@@ -65,7 +94,8 @@ def render() -> str:
         elif function:
             usage = flags.build_parser(name).usage or ""
             actions = _declared_actions(flags.FLAGS.get(name, ()))
-            blocks += [heading, *_command_blocks(summary, usage, aliases, actions), *_example_blocks(name)]
+            blocks += [heading, *_command_blocks(summary, usage, aliases, actions, shared)]
+            blocks += _example_blocks(name)
         else:
             blocks += [heading, *_command_blocks(summary, f"kn-lambda {name} COMMAND", aliases, [])]
     return "\n".join(blocks)
@@ -86,7 +116,11 @@ def _declared_actions(declarations: Iterable[tuple[Sequence[str], dict]]) -> lis
 
 
 def _command_blocks(
-    summary: str, usage: str, aliases: Sequence[str], actions: Sequence[argparse.Action]
+    summary: str,
+    usage: str,
+    aliases: Sequence[str],
+    actions: Sequence[argparse.Action],
+    shared: _SharedFlags | None = None,
 ) -> Iterator[str]:
     yield f"{_sentence(summary)}\n"
     yield f"```text\n{usage}\n```\n"
@@ -94,8 +128,11 @@ def _command_blocks(
         yield f"Aliases: {', '.join(f'`{alias}`' for alias in aliases)}\n"
     if positionals := [action for action in actions if not action.option_strings]:
         yield _table("Argument", positionals)
-    if options := [action for action in actions if action.option_strings]:
+    linked = [action for action in actions if shared and action in shared]
+    if options := [action for action in actions if action.option_strings and action not in linked]:
         yield _table("Flag", options)
+    if shared and linked:
+        yield shared.render_link(linked)
 
 
 def _example_blocks(name: str) -> Iterator[str]:
@@ -110,34 +147,49 @@ def _env_blocks() -> Iterator[str]:
     yield _ENV_INTRODUCTION
     yield "Every `env` subcommand except `new`, `doctor` and `restore` accepts these flags:\n"
     yield _table("Flag", global_flags)
+    inherited = {action.dest for action in global_flags}
+    (group,) = _list_subcommand_groups(root)
+    operations = [_visible_actions(group.choices[name], inherited) for name in _STACK_OPERATIONS]
+    shared = _SharedFlags("Common env flags", operations, minimum=2)
+    yield shared.render_section(3)
     yield _ENV_NEW
     doctor = doctor_command._build_parser("kn-lambda env doctor")
     yield f"### {doctor.prog}\n"
     yield from _command_blocks(
         doctor.description or "", f"{doctor.prog} [flags]", [], _visible_actions(doctor)
     )
-    yield from _subcommand_blocks(root, "kn-lambda env", {action.dest for action in global_flags})
+    yield from _subcommand_blocks(root, "kn-lambda env", inherited, shared)
 
 
-def _subcommand_blocks(parent: argparse.ArgumentParser, prefix: str, inherited: set[str]) -> Iterator[str]:
-    for group in (action for action in parent._actions if isinstance(action, argparse._SubParsersAction)):
+def _list_subcommand_groups(parser: argparse.ArgumentParser) -> list[argparse._SubParsersAction]:
+    return [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]
+
+
+def _subcommand_blocks(
+    parent: argparse.ArgumentParser, prefix: str, inherited: set[str], shared: _SharedFlags
+) -> Iterator[str]:
+    for group in _list_subcommand_groups(parent):
         for choice in group._choices_actions:
             parser, command = group.choices[choice.dest], f"{prefix} {choice.dest}"
             names = [name for name, other in group.choices.items() if other is parser]
-            actions = [action for action in _visible_actions(parser) if action.dest not in inherited]
+            actions = _visible_actions(parser, inherited)
             usage = [command, *(_usage(action) for action in actions if not action.option_strings), "[flags]"]
             aliases = [f"{prefix} {name}" for name in names if name != choice.dest]
             yield f"### {command}\n"
-            yield from _command_blocks(choice.help or "", " ".join(usage), aliases, actions)
-            yield from _subcommand_blocks(parser, command, inherited)
+            yield from _command_blocks(choice.help or "", " ".join(usage), aliases, actions, shared)
+            yield from _subcommand_blocks(parser, command, inherited, shared)
 
 
-def _visible_actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
+def _visible_actions(
+    parser: argparse.ArgumentParser, inherited: Container[str] = ()
+) -> list[argparse.Action]:
     hidden = (argparse._HelpAction, argparse._SubParsersAction)
     return [
         action
         for action in parser._actions
-        if not isinstance(action, hidden) and action.help != argparse.SUPPRESS
+        if not isinstance(action, hidden)
+        and action.help != argparse.SUPPRESS
+        and action.dest not in inherited
     ]
 
 
