@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from automation.functions.tenant_images import select_own_path
 from automation.settings import AutomationSettings
 from components import naming, stages
 from components.settings import function_connections, function_roles, tenant_placement
@@ -47,7 +48,7 @@ def list_remains(
         "images": f"its images in {settings.image_repository}"
         + (f", until they have been unused for {minutes} minutes" if minutes else "")
         + ", and layers in the build cache",
-        "external": f"images that you pushed to {settings.registry}/{tenant}/ or to other registries, "
+        "external": f"images that you pushed to {select_own_path(tenant, settings)}/ or to other registries, "
         f"code that you stored outside {naming.OWN_SOURCES}{tenant}/, and unused Secrets "
         f"{naming.secret_prefix(tenant)}* that you created; delete them before you reuse the ID",
         "backups": "backups, and old versions of objects in versioned buckets",

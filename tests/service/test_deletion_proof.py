@@ -212,3 +212,14 @@ async def test_resuming_does_not_create_a_deleted_tenant(defaults, fields, state
 
     assert (await world.put_tenant(**fields)).status_code == (409 if state == "deleted" else 200)
     assert await world.settle() == state
+
+
+@cases(("v0.4", "acme"), ("v0.5", "knative-lambda-tenants-{environment}/acme"))
+async def test_remains_name_the_path_of_private_images(defaults, path, make):
+    world = make(Platform, settings={"defaults": defaults})
+
+    report = (await world.api.delete("/tenants/acme?dry_run=true")).json()
+
+    remains = {entry["kind"]: entry["message"] for entry in report["remains"]}
+    expected = f"{world.settings.registry}/{path.format(environment=world.settings.environment)}/"
+    assert f"images that you pushed to {expected} " in remains["external"]
