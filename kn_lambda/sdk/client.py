@@ -9,7 +9,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final, TypeVar, cast
+from typing import IO, Any, Final, TypeVar, cast
 
 from kn_lambda.api.responses import Response
 from kn_lambda.api.transport import (
@@ -86,7 +86,7 @@ class Client:
     def deploy(
         self,
         name: str,
-        code: str | Mapping[str, str | bytes] | bytes | os.PathLike[str],
+        code: str | Mapping[str, str | bytes] | bytes | IO[bytes] | os.PathLike[str],
         *,
         spec: Mapping[str, Any] | None = None,
         use_function_yaml: bool | Collection[str] = False,
@@ -100,10 +100,17 @@ class Client:
         `use_function_yaml` can list the sections that the file may have.
         """
         function = _qualify_name(name, stage)
-        archive = archives.pack({"handler.py": code} if isinstance(code, str) else code)
+        excluded: list[str] = []
+        archive = archives.pack({"handler.py": code} if isinstance(code, str) else code, excluded.append)
         with translate_errors(DeploymentFailed):
             stored = self._transport.store_archive(function, archive, hashlib.sha256(archive).hexdigest())
-        return self._deploy(function, {"type": "s3", "s3": stored}, spec, use_function_yaml, timeout)
+        try:
+            return self._deploy(function, {"type": "s3", "s3": stored}, spec, use_function_yaml, timeout)
+        except DeploymentFailed as error:
+            if excluded:
+                names = ", ".join(excluded[:10]) + ", …" * bool(excluded[10:])
+                error.args = (f"{error}\n  excluded: {names} (to include one, add !NAME to .funcignore)",)
+            raise
 
     def promote(
         self,
@@ -144,6 +151,31 @@ class Client:
     def delete(self, name: str, *, stage: str = _PRODUCTION) -> None:
         """Delete a function, if it exists."""
         self._send_command("service.delete", _qualify_name(name, stage), {})
+
+    @translate_errors()
+    def list_functions(self, tenant: str | None = None, *, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
+        """Return summaries of the functions in a stage, of one tenant or of all."""
+        query = {"third_party_id": None if tenant is None else _qualify_tenant(tenant, stage)}
+        suffix = "" if stage == _PRODUCTION else _check_id(stage)
+        functions: list[dict[str, Any]] = []
+        while True:
+            page = self._transport.get("/functions", limit=_MAX_PAGE_SIZE, **query)
+            if names := page.get("unreadable"):  # Otherwise they would look deleted.
+                raise Unavailable(f"cannot read the records of {', '.join(names)}; run `kn-lambda doctor`")
+            functions += (
+                each for each in page["functions"] if each["third_party_id"].partition("..")[2] == suffix
+            )
+            if not page["continue"]:
+                return _to_plain(functions)
+            query["continue"] = page["continue"]
+
+    @translate_errors()
+    def get_function(self, name: str, *, stage: str = _PRODUCTION) -> dict[str, Any]:
+        """Return a function with its status, its settings and its revisions."""
+        function = self._transport.get(function_path(_qualify_name(name, stage)))
+        if function.get("deleted_at"):
+            raise NotFound(f"function {name} was deleted", status=404, code="not_found")
+        return _to_plain(function)
 
     @translate_errors()
     def invoke(self, name: str, payload: Any = None, *, stage: str = _PRODUCTION) -> Any:
@@ -382,7 +414,7 @@ def _poll(timeout: float) -> Iterator[float]:
 
 def _check_id(text: str) -> str:
     """Reject an ID that could select another tenant, stage or route, because it may come from a customer."""
-    if not _ID.fullmatch(text):
+    if not _ID.fullmatch(_require_string(text)):
         raise InvalidRequest(
             f"invalid name {text[:100]!r}; allowed: 1 to 63 letters, digits, '.', '-' and '_', starting and "
             "ending with a letter or digit, without '..'"
@@ -390,19 +422,25 @@ def _check_id(text: str) -> str:
     return text
 
 
+def _require_string(name: object) -> str:
+    if not isinstance(name, str):
+        raise InvalidRequest(f"invalid name {name!r:.100} of type {type(name).__name__}; pass a string")
+    return name
+
+
 def _qualify_tenant(tenant: str, stage: str) -> str:
     return _check_id(tenant) + ("" if stage == _PRODUCTION else f"..{_check_id(stage)}")
 
 
 def _qualify_name(name: str, stage: str) -> str:
-    tenant, slash, function = name.partition("/")
+    tenant, slash, function = _require_string(name).partition("/")
     if not slash:
         raise InvalidRequest(f"invalid function {name[:100]!r}; use TENANT/NAME, such as acme/parser")
     return f"{_qualify_tenant(tenant, stage)}/{_check_id(function)}"
 
 
 def _secrets_path(owner: str, stage: str) -> str:
-    if "/" in owner:
+    if "/" in _require_string(owner):
         return function_path(_qualify_name(owner, stage), "secrets")
     return build_path("tenants", _qualify_tenant(owner, stage), "secrets")
 

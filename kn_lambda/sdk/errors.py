@@ -66,6 +66,13 @@ def translate_errors(rejected: type[ClientError] = InvalidRequest) -> Iterator[N
         if response.status in (408, 429) or response.status >= 500 or is_temporary(response):
             kind = Unavailable
         code = str(response.field("error_type") or "")
-        raise kind(describe_error(response), status=response.status, code=code) from error
+        message = describe_error(response)
+        # A backend takes NotFound for proof that something is deleted.
+        if kind is NotFound and response.is_unsupported:
+            kind, code = InvalidRequest, "unsupported"
+            message = f"the control plane does not support {response.request}; upgrade it, or check its URL"
+        elif kind is NotFound and not code:  # The response is a proxy's.
+            kind = Unavailable
+        raise kind(message, status=response.status, code=code) from error
     except CommandError as error:
         raise (InvalidRequest if error.status is Exit.USAGE_ERROR else Unavailable)(error.message) from error
