@@ -9,10 +9,13 @@ from dataclasses import replace
 from automation.builds import preparation
 from automation.dependencies import Dependencies
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration
+from automation.events.configuration import ALL_FIELDS, Configuration
+from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import FunctionDeploy, FunctionEvent
-from automation.functions import admission
-from automation.functions.inputs import CodeRequest
+from automation.functions import admission, setting_layers, spec_changes
+from automation.functions.inputs import CodeRequest, EventInput, Promotion
+from automation.functions.spec import Spec
+from automation.functions.texts import abbreviate
 from automation.secrets.function_secrets import secret_name_of, shared_owner
 from automation.specs.archived_manifest import apply_manifest
 from automation.specs.variables import choose_secrets
@@ -23,9 +26,10 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
     """Return the event to process, and notes for its reply. Raises PlatformError."""
     if not (isinstance(event, FunctionDeploy) and _is_incomplete(event)):
         return event, []
-    if deps.state(event.function).has_handled(event.meta):  # Its archive or its secrets may be gone by now.
+    state = deps.state(event.function)
+    if state.has_handled(event.meta):  # Its archive or its secrets may be gone by now.
         return event, []
-    promoted, notes = None, list[str]()
+    promoted, notes, before = None, list[str](), spec_changes.base_spec(state, EventInput(event=event))
     if event.promoted_from:
         source = deps.state(event.function.in_stage(event.promoted_from.stage))
         promoted = promotion.select_revision(event, source, deps.settings.scans)
@@ -36,14 +40,52 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
         admission.admit(event, deps.settings)
     if promoted:
         event = promotion.pin_revision(event, promoted)
+        promotion.require_file_settings(event, before, promoted)
+    if event.manifest_overrides is not None and event.manifest_settings is None:
+        # A partial update keeps the settings of an earlier file, unless a new file replaces it.
+        event = replace(
+            event, manifest_settings=frozenset() if event.specified_fields == ALL_FIELDS else None
+        )
+        notes += _check_missing_manifest(event, before, promoted, deps)
     return _resolve_secrets(event, deps), notes
 
 
-def _is_incomplete(event: FunctionDeploy) -> bool:
-    is_open_promotion = event.promoted_from and (
-        event.promotes_stored_code or not event.promoted_from.revision
+def _check_missing_manifest(
+    event: FunctionDeploy, before: Spec, promoted: Promotion | None, deps: Dependencies
+) -> list[str]:
+    """Return a note on the settings that are lost without function.yaml, or raise InvalidEvent."""
+    assert event.manifest_overrides is not None
+    after = setting_layers.apply_settings(before, event).spec
+    paths = setting_layers.list_lost_settings(before, after)
+    if promoted:
+        paths += setting_layers.list_lost_settings(promoted.deployment.spec, after, only_from_file=True)
+    cleared = {
+        to_documented_name(name) for name, value in event.manifest_overrides["spec"].items() if not value
+    }
+    lost = abbreviate(
+        sorted({path for path in paths if to_documented_name(path.split(".")[0]) not in cleared}), 20
     )
-    return bool(is_open_promotion or event.manifest_overrides is not None or _list_unresolved_keys(event))
+    if not lost:
+        return []
+    if promoted:
+        raise promotion.rejection(
+            event,
+            f"its code has no function.yaml, so these settings would be lost: {lost}; send them in spec, or "
+            "promote the folder with `kn-lambda deploy --from-stage`",
+        )
+    # If no setting has come from a file, the sender only removes its own.
+    if deps.settings.has_defaults("v0.5") and before.from_file != (setting_layers.FILE,):
+        summary = "the code has no function.yaml in its top folder"
+        raise InvalidEvent(
+            f"{summary}, so these settings would be lost: {lost}; add the file, with only `spec: {{}}` if "
+            "you want to remove them",
+            public=summary,
+        )
+    return [f"these settings are removed, because neither function.yaml nor spec has them: {lost}"]
+
+
+def _is_incomplete(event: FunctionDeploy) -> bool:
+    return bool(event.promoted_from or event.manifest_overrides is not None or _list_unresolved_keys(event))
 
 
 def _list_unresolved_keys(event: FunctionDeploy) -> list[str]:

@@ -477,6 +477,8 @@ class FunctionDeploy:
     """The event's data, if it asks for the function.yaml in its code. Its `spec` overrides that file."""
     manifest_sections: tuple[str, ...] | None = None
     """The documented names of the sections that this file may have. None allows all."""
+    manifest_settings: frozenset[str] | None = None
+    """Names of the settings that have come from that file. None until the code is read."""
 
     @property
     def promotes_stored_code(self) -> bool:

@@ -2,8 +2,8 @@
 
 A setting that is removed from function.yaml is removed from the function. A setting from a flag stays until
 it is unset. A spec therefore records the names of the settings from its last function.yaml.
-`kn-lambda deploy` sends the two layers separately. Events without layers set only the fields that they
-contain.
+`kn-lambda deploy` sends the two layers separately. With `useFunctionYaml`, the control plane reads the file,
+and the event's own settings count as flags. Other events set only the fields that they contain.
 """
 
 from collections.abc import Mapping
@@ -53,14 +53,46 @@ def apply_settings(before: Spec, event: FunctionDeploy) -> AppliedSettings:
     )
     if event.layers is None:
         configuration = before.configuration.with_fields_from(event.configuration, event.specified_fields)
-        return AppliedSettings(replace(spec, configuration=configuration), runtime=event.runtime)
-    applied = _apply_layers(before, spec, event.layers, event.function)
+        applied = _apply_archived_file(replace(spec, configuration=configuration), event)
+    else:
+        applied = _apply_layers(before, spec, event.layers, event.function)
     if HANDLER in applied.gone and event.handler is None:
         applied = replace(applied, spec=replace(applied.spec, handler=""))
     if JOBS in applied.gone and event.keeps_jobs:
         applied = replace(applied, spec=replace(applied.spec, jobs=None))
     is_built = event.has_source and not event.image
-    return _apply_runtime(applied, event, event.layers) if is_built else applied
+    return _apply_runtime(applied, event, event.layers) if is_built and event.layers else applied
+
+
+def list_file_settings(overrides: FunctionDeploy, merged: FunctionDeploy) -> frozenset[str]:
+    """Return the names of the settings that function.yaml has added to an event."""
+    own, combined = _to_spec(overrides), _to_spec(merged)
+    overridden = {name for name in _setting_names(own) if _value(own, name) == _value(combined, name)}
+    return _setting_names(combined) - overridden
+
+
+def list_lost_settings(before: Spec, after: Spec, *, only_from_file: bool = False) -> list[str]:
+    """Return the paths in function.yaml of the settings that only the first spec has."""
+    lost = _setting_names(before) - _setting_names(after) - _NEVER_REMOVED
+    return sorted(_path(name, before) for name in lost if name in before.from_file or not only_from_file)
+
+
+def _to_spec(event: FunctionDeploy) -> Spec:
+    return Spec(configuration=event.configuration, handler=event.handler, jobs=event.jobs)
+
+
+def _apply_archived_file(spec: Spec, event: FunctionDeploy) -> AppliedSettings:
+    """Record the settings of the code's function.yaml, and remove those that it no longer has."""
+    if event.manifest_settings is None:
+        return AppliedSettings(spec, runtime=event.runtime)
+    owned = _setting_names(spec).intersection(spec.from_file)
+    removed = owned - _setting_names(_to_spec(event)) - _NEVER_REMOVED
+    spec = replace(
+        spec,
+        configuration=spec.configuration.with_settings_from(EMPTY_CONFIGURATION, removed),
+        from_file=(FILE, *sorted(event.manifest_settings)),
+    )
+    return AppliedSettings(spec, removed, runtime=event.runtime)
 
 
 def _apply_runtime(applied: AppliedSettings, event: FunctionDeploy, layers: Layers) -> AppliedSettings:

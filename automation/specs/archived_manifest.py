@@ -6,6 +6,7 @@ its source, it can reference only its tenant's Secrets, and the event's settings
 
 import contextlib
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +18,7 @@ from automation.events.field_readers import validation_error
 from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import FunctionDeploy
 from automation.functions.admission import foreign_secret_problems
+from automation.functions.setting_layers import list_file_settings
 from automation.source import monorepos
 from automation.source.code import Code
 from automation.specs.manifest import MANIFESTS, describe_ignored_keys, parse_manifest
@@ -61,6 +63,7 @@ def apply_manifest(event: FunctionDeploy, files: Code) -> tuple[FunctionDeploy, 
             for text in error.details
         )
         raise InvalidEvent(located[0], details=located) from error
+    merged = replace(merged, manifest_settings=list_file_settings(event, merged))
     return merged, [*notes, *describe_ignored_keys(manifest)]
 
 

@@ -5,6 +5,7 @@ that stage, so no sender can choose an image, or reach another tenant's.
 """
 
 import contextlib
+import posixpath
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import IO
@@ -14,13 +15,16 @@ from automation.builds.preparation import PreparedContext
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events import scan_policy
 from automation.events.model import FunctionDeploy
-from automation.functions import revisions, upgrades
+from automation.functions import revisions, setting_layers, upgrades
 from automation.functions.inputs import CodeRequest, Promotion
+from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionState
 from automation.functions.texts import abbreviate
 from automation.plans.code_changes import read_files
 from automation.ports import SourceStore
 from automation.settings import AutomationSettings
+from automation.source.monorepos import FOLDER_FILE
+from automation.specs.manifest import MANIFESTS
 from components import naming
 from components.manifests.function import COMMAND_PREFIX
 from components.settings.scan import ScanSettings
@@ -59,6 +63,23 @@ def pin_revision(event: FunctionDeploy, promotion: Promotion) -> FunctionDeploy:
         return event
     language = upgrades.find_language(promoted, promotion.source)
     return replace(event, handler=event.handler or promoted.spec.handler, language=event.language or language)
+
+
+def require_file_settings(event: FunctionDeploy, target: Spec, promotion: Promotion) -> None:
+    """Raise InvalidEvent if the CLI promotes from a folder that lacks the function.yaml of both stages."""
+    layers = event.layers
+    # The CLI adds `durable` by itself.
+    if not layers or layers.in_file is None or layers.in_file - {"durable"}:
+        return
+    after = setting_layers.apply_settings(target, event).spec
+    target = replace(target, from_file=tuple({*target.from_file} - layers.unset))
+    lost = setting_layers.list_lost_settings(target, after, only_from_file=True)
+    if lost and setting_layers.list_lost_settings(promotion.deployment.spec, after, only_from_file=True):
+        raise rejection(
+            event,
+            f"function.yaml is missing or sets nothing, so these settings would be lost: {abbreviate(lost)}; "
+            "restore the file, or remove them with --unset",
+        )
 
 
 def _find_scan_problem(deployment: Deployment, source: FunctionState, policy: ScanSettings) -> str:
@@ -112,7 +133,10 @@ def _require_same_code(
     handler, runtime = submitted.build.handler, deployment.spec.runtime
     ran, sent = read_files(stored, deployment.handler), read_files(submitted.archive, handler)
     digests = [{(path, content.digest) for path, content in files.items()} for files in (ran, sent)]
-    if paths := sorted({path for path, _ in digests[0] ^ digests[1]}):
+    # The CLI sends the settings of function.yaml in place of the file, and the client uploads it.
+    folder = (ran[FOLDER_FILE].text or "").strip() if FOLDER_FILE in ran else ""
+    manifests = {posixpath.join(folder, name) for name in MANIFESTS} & (ran.keys() ^ sent.keys())
+    if paths := sorted({path for path, _ in digests[0] ^ digests[1]} - manifests):
         raise rejection(
             event,
             f"the code differs in {abbreviate(paths)}; deploy this code to that stage first, or check out "
