@@ -252,7 +252,7 @@ def create_reconciler(deps: Dependencies, apply: ApplyObservation) -> Reconciler
         jobs=deps.jobs,
         renewals=deps.renewals,
         outbox=deps.outbox,
-        is_suspended=deps.tenants.is_suspended,
+        tenants=deps.tenants,
         clock=deps.clock,
         apply=apply,
     )
@@ -268,6 +268,7 @@ def create_replay_test_watcher(
         invocation_history=deps.invocation_history,
         clock=deps.clock,
         get_state=deps.state,
+        must_stop=deps.tenants.must_stop,
         apply=apply,
     )
 

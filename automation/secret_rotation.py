@@ -361,6 +361,8 @@ class SecretRotation:
             reply = await self._handle(restart_event(change, function))
             revision = cast(int, reply.fields.get("revision") or state.deployment.number)
             return replace(restart, revision=revision, message="")
+        if state.is_stopped:
+            return replace(restart, result=Result.SKIPPED, message="it starts when its tenant is resumed")
         failure = rollouts.start_failure(state, restart.revision)
         if failure is None:
             return restart

@@ -49,6 +49,7 @@ def function_component(name: str, args: FunctionArgs) -> Component:
     service = kubernetes_resource(
         f"{name}-service", manifests.knative_service(args), depends_on=service_dependencies
     )
+    services, caller_dependencies = ((), ()) if args.stopped else ((service,), (service.name,))
     callers = {"trigger": manifests.start_trigger(args)} if args.trigger else {}
     callers |= schedule_objects(args)
     if mapping := manifests.domain_mapping(args):
@@ -59,9 +60,9 @@ def function_component(name: str, args: FunctionArgs) -> Component:
         resources=(
             account,
             config,
-            service,
+            *services,
             *(
-                kubernetes_resource(f"{name}-{part}", manifest, depends_on=(service.name,))
+                kubernetes_resource(f"{name}-{part}", manifest, depends_on=caller_dependencies)
                 for part, manifest in callers.items()
             ),
         ),

@@ -1844,6 +1844,7 @@ components:
         outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
         application: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the application that declares the function.}
         suspended: {type: boolean, description: Whether the function is paused or its tenant is suspended.}
+        stopped: {type: boolean, description: Whether the function has no instances until its tenant is resumed.}
         managed_by: {anyOf: [{type: string}, {type: 'null'}], description: 'The tool that declares the function, such as `pulumi`.'}
         events: {type: array, items: {$ref: '#/components/schemas/HandledEvent'}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]

@@ -154,6 +154,7 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     deceivable: bool
     outdated_wrapper: bool
     suspended: NotRequired[bool]
+    stopped: NotRequired[bool]
     managed_by: str | None
     application: str | None
     events: list[HandledEventJson]

@@ -23,6 +23,7 @@ from automation.invocations.job_queue import JobCluster
 from automation.outbox.outbox import Outbox
 from automation.periodic.periodic_tasks import Isolated
 from automation.ports import DeploymentEngine, Snapshot, StackEntry
+from automation.quotas.tenant_records import TenantRecords
 from automation.settings import AutomationSettings
 from components.declarations import Program
 
@@ -42,7 +43,7 @@ class Reconciler:
         jobs: JobCluster,
         renewals: Renewals,
         outbox: Outbox | None,
-        is_suspended: Callable[[FunctionId], bool],
+        tenants: TenantRecords,
         clock: Callable[[], datetime.datetime],
         apply: Callable[[FunctionId, Observation, str], bool],
     ) -> None:
@@ -54,7 +55,7 @@ class Reconciler:
         self._outbox = outbox
         self._clock = clock
         self._apply = apply
-        self._is_suspended = is_suspended
+        self._tenants = tenants
         self._up_to_date: dict[str, str] = {}
         """Stacks that needed no update, with their change markers at that time."""
         self._out_of_date: dict[str, str] = {}
@@ -96,7 +97,9 @@ class Reconciler:
             not awaits_renewal and self._has_resource_mismatch(state, snapshot)
         )
         if state and state.deployment:  # A restored record can be older than that of its tenant.
-            needs_update |= state.suspended != self._is_suspended(state.function)
+            needs_update |= not self._tenants.is_applied(
+                state.function, suspended=state.suspended, shutdown=state.shutdown
+            )
         is_testing = state is not None and state.replay_test is not None and state.replay_test.is_running
         has_waited = self._out_of_date.get(stack.name) == snapshot.version or stack.name in self._failed
         self._failed.discard(stack.name)

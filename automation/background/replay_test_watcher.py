@@ -57,6 +57,7 @@ class ReplayTestWatcher:
         invocation_history: InvocationHistory,
         clock: Callable[[], datetime.datetime],
         get_state: Callable[[FunctionId], FunctionState],
+        must_stop: Callable[[FunctionId], bool],
         apply: Callable[[FunctionId, ReplayTestEnded], bool],
     ) -> None:
         self._settings = settings
@@ -64,6 +65,7 @@ class ReplayTestWatcher:
         self._clock = clock
         self._cluster = jobs
         self._get_state = get_state
+        self._must_stop = must_stop
         self._apply = apply
         self._is_busy = False
 
@@ -73,10 +75,13 @@ class ReplayTestWatcher:
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Advance each replay test by one step and return their number. Raises DependencyUnavailable."""
-        jobs = sorted(
-            self._cluster.replay_test_jobs(),
-            key=lambda job: (_is_suspended(job), job["metadata"]["creationTimestamp"]),
-        )
+        jobs = []
+        for job in self._cluster.replay_test_jobs():
+            if not self._must_stop(function := FunctionId.from_labels(job)):
+                jobs.append(job)
+            elif not _is_suspended(job) or self._get_state(function).is_gone:
+                self._cluster.delete(job["metadata"]["name"])  # The reconciler queues an open test again.
+        jobs.sort(key=lambda job: (_is_suspended(job), job["metadata"]["creationTimestamp"]))
         self._is_busy = bool(jobs)
         for job in jobs[:MAX_CONCURRENT_REPLAY_TESTS]:
             with Isolated("failed to advance a replay test", kl_job=job["metadata"]["name"]):

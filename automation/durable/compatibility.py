@@ -34,7 +34,7 @@ from automation.events.json_text import JsonText
 from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.types import TYPE_PREFIX
 from automation.functions.state import Deployment, FunctionState
-from automation.invocations.invoker import require_deployment
+from automation.invocations.invoker import require_running
 from kn_common.system import REAL, System
 
 CHECK_TIMEOUT_SECONDS: Final = 50.0
@@ -166,7 +166,7 @@ class CompatibilityChecker:
         }
 
     def _latest_deployment(self, function: FunctionId) -> Deployment:
-        deployment = require_deployment(self._find_state(function))
+        deployment = require_running(self._find_state(function))
         if not deployment.revision:
             raise FunctionNotReady(f"{function}: the latest revision is not ready yet; retry later")
         return deployment

@@ -232,6 +232,8 @@ class DurableFunctions:
         deployment = state.find_deployment(execution.revisions[-1]) or state.deployment
         if state.deployment is None or deployment is None:
             return InvocationOutcome.failure("ResourceNotFoundException", f"{function} was deleted")
+        if state.shutdown:
+            return InvocationOutcome(is_unreached=True, obstacle="the function is being resumed")
         if execution.last_obstacle or execution.failures:  # Its image may have been lost and rebuilt.
             deployment = revisions.find_substitute(state, deployment)
         call = self._invocation(execution, JsonText(payload.encode(errors="backslashreplace")), invocation)

@@ -74,7 +74,7 @@ def has_old_instances(
     `outputs` are the stack's. `replaces_instances` means that the update to this state makes such a change.
     """
     rollout = state.rollout
-    if rollout is None or rollout.has_arrived:
+    if rollout is None or rollout.has_arrived or state.is_stopped:
         return False
     # A canary's stable revision stays outdated if its new instances did not start.
     is_pending = rollout.step_at is None or rollout.is_stable_outdated

@@ -22,7 +22,7 @@ from automation.events.configuration import Schedule
 from automation.events.model import FunctionId
 from automation.functions import approval_policy, quota_usage, releases, revisions, serialization
 from automation.functions.description import describe, describe_latest_deployment
-from automation.functions.state import FunctionState
+from automation.functions.state import FunctionState, Shutdown
 from automation.functions.status import status_of
 from automation.functions.texts import describe_unreadable
 from automation.ports import DeploymentEngine, StackEntry
@@ -108,6 +108,8 @@ class Outline:
     mark: str
     """Changes with the function's record. Empty if unknown."""
     schedules: tuple[Schedule, ...]
+    is_suspended: bool = False
+    shutdown: Shutdown | None = None
 
 
 class FunctionList:
@@ -135,6 +137,8 @@ class FunctionList:
         stacks = self._shared_listing.put(None, list(self._engine.list_stacks(eager=True)))
         for name in self._outlines.copy().keys() - {stack.name for stack in stacks}:
             self._outlines.pop(name, None)
+            with self._lock:  # A stack that is newer than the listing must get its outline again.
+                self._cache.pop(name, None)
         return stacks
 
     def list_recent(self, after: str = "") -> Iterator[StackEntry]:
@@ -160,6 +164,12 @@ class FunctionList:
             if stack.name not in self._outlines:
                 self._read(stack)
         return {outline.function: outline for outline in self._outlines.copy().values() if outline}
+
+    def list_deployed(self, scope: str) -> list[Outline]:
+        """Return the readable functions in a scope that have a revision. Raises DependencyUnavailable."""
+        entries = self.summaries(scope, skip_unreadable=True)
+        deployed = {FunctionId.from_json(entry) for entry in entries if entry["revision"]}
+        return [each for each in self._outlines.copy().values() if each and each.function in deployed]
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable, and DeployFailed for an unreadable record."""
@@ -261,7 +271,11 @@ class FunctionList:
 def _outline(state: FunctionState, mark: str) -> Outline:
     schedules = state.applied.configuration.schedules if state.applied and not state.suspended else ()
     return Outline(
-        function=state.function, mark=mark, schedules=tuple(replace(each, payload="") for each in schedules)
+        function=state.function,
+        mark=mark,
+        schedules=tuple(replace(each, payload="") for each in schedules),
+        is_suspended=state.suspended,
+        shutdown=state.shutdown,
     )
 
 

@@ -65,6 +65,23 @@ def plan_steps(
         yield PlannedStep(step_of("delete", old), None)
 
 
+def compare_components(
+    old: Iterable[Component], new: Iterable[Component], namespace: str
+) -> tuple[Step, ...]:
+    """Return the steps that would lead to the new components if the old ones had been applied."""
+    recorded = {
+        each.name: {
+            "urn": each.name,
+            "type": each.type,
+            "id": f"{namespace}/{each.inputs['metadata']['name']}",
+            "inputs": each.inputs,
+        }
+        for component in old
+        for each in component.resources
+    }
+    return tuple(planned.step for planned in plan_steps(recorded, new))
+
+
 def step_of(
     op: str,
     old: Json,

@@ -59,6 +59,7 @@ def describe(state: FunctionState) -> FunctionJson:
         "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "suspended": state.suspended,
+        "stopped": state.is_stopped,
         "managed_by": state.managed_by or None,
         "application": state.application or None,
         "events": [_event(handled) for handled in reversed(state.handled)],

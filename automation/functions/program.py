@@ -113,7 +113,7 @@ def function_program(
         components.append(function_component("function", function))
         template = template_digest_of(knative_service(function))
     # Knative deletes revisions together with their Service.
-    must_exist = (SERVICE_TYPE,) if state.names_revisions else ()
+    must_exist = (SERVICE_TYPE,) if state.names_revisions and not state.is_stopped else ()
     observed = must_exist if before and _ready_revision(state) not in ("", _ready_revision(before)) else ()
     applied = {
         **environment_outputs(state, settings),
@@ -345,6 +345,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         percent=percent,
         kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
         stable_revision=stable_revision,
+        stopped=state.is_stopped,
+        copies_subscription=bool(state.shutdown),
         **scalars,
         **resource_args(configuration, settings.functions.cpu_limit),
         helper_millicores=settings.functions.helper_millicores,
@@ -371,7 +373,7 @@ def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -
 def _traffic_split(state: FunctionState) -> tuple[int, str]:
     """Return the latest ready revision's traffic percentage, and the revision that gets the rest."""
     rollout = state.rollout
-    if rollout is None:
+    if rollout is None or state.recreated:
         return 100, ""
     if not rollout.awaits_stable:
         return rollout.percent, rollout.stable_revision
@@ -438,13 +440,14 @@ def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
 def delivery_settings(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> dict[str, object]:
-    """Return a function's limits, whether its events start durable runs, and a fallback name."""
+    """Return a function's limits, whether its events go to the control plane, and a fallback name."""
     attempts = deployment.configuration.retry_attempts
     return {
         **({"attempts": attempts} if attempts else {}),
         **({"renamed_to": state.function.name} if state.function.is_renamed else {}),
         "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
-        "durable": state.is_durable and settings.functions.durable_events == SERVICE,
+        "durable": bool(state.shutdown)
+        or (state.is_durable and settings.functions.durable_events == SERVICE),
     }
 
 

@@ -277,29 +277,38 @@ def _roll_out_candidate(
 
 
 def restart_after_service_loss(transition: Transition) -> FunctionState:
+    """Return the state of a function that has lost its Knative Service."""
+    state, deployment = transition.state, transition.state.deployment
+    assert deployment is not None
+    if _unfinished_rollout(state):
+        reason = deployment.reason.removesuffix(RESTARTED_REASON).removesuffix("; ")
+        deployment = replace(deployment, reason="; ".join(filter(None, [reason, RESTARTED_REASON])))
+    return recreate_revisions(replace(state, deployment=deployment), transition.now, transition.policy)
+
+
+def recreate_revisions(
+    state: FunctionState, now: datetime.datetime, environment: RolloutPolicy
+) -> FunctionState:
     """Return the state of a function whose Knative Service and revisions no longer exist.
 
     The newest deployment restarts. If it was a canary, it gets its traffic percentage once the stable
-    revision is ready.
+    revision is ready. A watch for failed invocations continues afterwards.
     """
-    state, deployment, rollout = transition.state, transition.state.deployment, transition.state.rollout
+    deployment, rollout = state.deployment, state.rollout
     assert deployment is not None
     if rollout is None or rollout.has_arrived:
-        policy = deployment.configuration.rollout or transition.policy
-        restarted = Rollout(policy=policy, began_at=transition.now)
+        in_place = _rollout_in_place(state, deployment.configuration.rollout or environment, now)
+        restarted = replace(in_place, stable=0, stable_revision="", is_stable_outdated=bool(in_place.watch))
     else:
         restarted = replace(
             rollout,
             percent=(*rollout.canary_steps, ALL_TRAFFIC)[0],
             steps=rollout.canary_steps[1:],
-            watch=None,
             stable_revision="",
-            began_at=transition.now,
+            began_at=now,
             step_at=None,
             failure="",
         )
-        reason = deployment.reason.removesuffix(RESTARTED_REASON).removesuffix("; ")
-        deployment = replace(deployment, reason="; ".join(filter(None, [reason, RESTARTED_REASON])))
     return replace(
         state,
         deployment=replace(deployment, revision=""),
@@ -346,8 +355,10 @@ def observe(transition: Transition) -> Decision:
     deployment, rollout = state.deployment, state.rollout
     if deployment is None or state.applied is None or observation.number != state.applied.number:
         return Decision(state, ())
-    if rollout is not None and observation.at and observation.at < rollout.began_at:
-        return Decision(state, ())  # the observation is of the Service that was lost and has been recreated
+    if state.is_stopped or (rollout is not None and observation.at and observation.at < rollout.began_at):
+        return Decision(state, ())  # the observation is of a Service that no longer exists
+    if state.recreated:
+        return _observe_recreation(state, observation, transition.now)
     if (
         observation.blocked
         and (unblocked := _unblock_route(state, observation.blocked, transition.now)) != state
@@ -381,6 +392,32 @@ def observe(transition: Transition) -> Decision:
             else _advance(after, rollout, observation.ready, observed_at, transition.now)
         )
     return _apply_if_changed(state, after)
+
+
+def _observe_recreation(
+    state: FunctionState, observation: RolloutObserved, now: datetime.datetime
+) -> Decision:
+    """Record an earlier deployment's new revision, or give up on it. The next deployment then starts."""
+    rollout, shutdown = state.rollout, state.shutdown
+    assert rollout is not None
+    assert shutdown is not None
+    if observation.ready:
+        state, result = _record_earlier_revision(state, observation), "ready"
+    elif not (result := rollback_reason(rollout, observation, now)):
+        return Decision(state, ())
+    pending = tuple(number for number in shutdown.pending if number != observation.number)
+    return Decision(
+        replace(state, shutdown=replace(shutdown, pending=pending), rollout=replace(rollout, began_at=now)),
+        (ApplyStack(message=f"started revision {observation.number} for its durable runs: {result}"),),
+    )
+
+
+def _record_earlier_revision(state: FunctionState, observation: RolloutObserved) -> FunctionState:
+    previous = tuple(
+        replace(earlier, revision=observation.revision) if earlier.number == observation.number else earlier
+        for earlier in state.previous
+    )
+    return replace(state, previous=previous)
 
 
 def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.datetime) -> FunctionState:
@@ -471,14 +508,10 @@ def _observe_stable_restart(
             waiting = replace(rollout, percent=0, steps=rollout.canary_steps, began_at=now, failure="")
             return replace(state, rollout=replace(waiting, stable_revision=stable.revision))
         return replace(state, rollout=replace(rollout, failure=failure))
-    updated = [
-        replace(earlier, revision=observation.revision) if earlier.number == observation.number else earlier
-        for earlier in state.previous
-    ]
     resumed = replace(
         rollout, stable_revision=observation.revision, is_stable_outdated=False, began_at=now, failure=""
     )
-    return replace(state, previous=tuple(updated), rollout=resumed)
+    return replace(_record_earlier_revision(state, observation), rollout=resumed)
 
 
 def _advance(
@@ -501,6 +534,8 @@ def _advance(
         if rollout.percent == ALL_TRAFFIC:
             return _set_traffic_percent(state, started, ALL_TRAFFIC, now)
         return replace(state, rollout=started)
+    if state.suspended:  # Time without invocations proves nothing.
+        return state
     if rollout.has_arrived:
         until = watched_until(rollout)
         return replace(state, rollout=None) if until is None or at >= until else state
@@ -528,7 +563,7 @@ def _set_traffic_percent(
         rollout = replace(rollout, stable=watch.stable, stable_revision=watch.stable_revision)
         rollout = replace(rollout, step_at=watch.step_at, watch=None)
     until = watched_until(rollout)
-    is_watched = until and now < until and _automatic_target(state, rollout)
+    is_watched = until and (state.suspended or now < until) and _automatic_target(state, rollout)
     return replace(state, rollout=rollout if is_watched else None)
 
 

@@ -524,6 +524,16 @@ class DeletedFunction:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Shutdown:
+    """Lasts from the removal of a suspended tenant's Knative Service until the function serves again."""
+
+    is_resuming: bool = False
+    """Whether the Service exists again."""
+    pending: tuple[int, ...] = ()
+    """The earlier deployments that still need a Knative revision for their durable runs."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class FunctionState:
     """Recorded state of one function."""
 
@@ -593,6 +603,7 @@ class FunctionState:
     """Number of the latest deployment that needed new instances although nothing else changed."""
     suspended: bool = False
     """Whether the objects were applied without schedules, a public address and direct deliveries."""
+    shutdown: Shutdown | None = None
     managed_by: str = ""
     """The tool that declares the function, according to the last deployment with code or an image."""
     application: str = ""
@@ -672,9 +683,21 @@ class FunctionState:
     def applied(self) -> Deployment | None:
         """The deployment applied to the Knative Service.
 
-        This is the newest one, unless the stable revision must start first.
+        This is the newest one, unless an earlier one must start first.
         """
-        return self.serving if self.rollout and self.rollout.awaits_stable else self.deployment
+        awaits_stable = self.rollout and self.rollout.awaits_stable
+        return self.recreated or (self.serving if awaits_stable else self.deployment)
+
+    @property
+    def recreated(self) -> Deployment | None:
+        """The earlier deployment whose Knative revision is being created again for its durable runs."""
+        pending = self.shutdown.pending if self.shutdown else ()
+        return next(filter(None, map(self.find_deployment, pending)), None)
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the function has no Knative Service, because its tenant is suspended."""
+        return self.shutdown is not None and not self.shutdown.is_resuming
 
     @property
     def is_durable(self) -> bool:

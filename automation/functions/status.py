@@ -228,6 +228,8 @@ def deployment_outcome(
         return _superseded_condition(_deployed_by(description, newest), cause, f"history {name}")
     if description["revision"] is None:
         return _superseded_condition(None, f"{name} is {description['phase']}", f"events {name}")
+    if description.get("stopped") and description["phase"] == "updating":
+        return status.first(Reason.SUSPENDED)
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
 
 
@@ -538,7 +540,9 @@ def _decision_conditions(description: FunctionJson, observed: Observed) -> Itera
         yield Condition(
             reason=Reason.SUSPENDED,
             level=Level.ASKS,
-            title="The function is paused, or its tenant is suspended",
+            title="The function is stopped, because its tenant is suspended"
+            if description.get("stopped")
+            else "The function is paused, or its tenant is suspended",
             note="Its events are held until an operator resumes it.",
             remedies=(Remedy(label="View the tenant", command="tenants", page="tenants"),),
         )
@@ -635,7 +639,7 @@ def _progress_conditions(description: FunctionJson) -> Iterator[Condition]:
             by=build.get("by"),
             remedies=(build_log_remedy(build),),
         )
-    newest = next(iter(description["revisions"]), None)
+    newest = None if description.get("stopped") else next(iter(description["revisions"]), None)
     if rollout and newest and not (rollout["ready_at"] and newest["ready_at"]) and not rollout["failure"]:
         is_in_place = texts.is_replacing_instances(description)
         yield Condition(

@@ -13,6 +13,7 @@ from automation.errors import (
     FunctionNotReady,
     FunctionUnknown,
     InvalidEvent,
+    Suspended,
 )
 from automation.events.model import FunctionId, Invocation, Reply, ResponseEvent
 from automation.functions.replies import ACCEPTED, nothing_planned
@@ -149,7 +150,7 @@ class Invoker:
 
     def _send_request(self, function: FunctionId, request: WebRequest) -> FunctionResponse:
         state = self._find_state(function)
-        require_deployment(state)
+        require_running(state)
         if state.is_durable:
             raise InvalidEvent(f"{function} is durable, and serves no HTTP requests; invoke it with an event")
         try:
@@ -163,6 +164,8 @@ class Invoker:
     def _start_durable_run(self, invocation: Invocation) -> Reply:
         state = self._find_state(invocation.function)
         require_deployment(state)
+        if state.shutdown:
+            raise Suspended(f"{invocation.function} is being resumed", str(invocation.function))
         if not (self._durable and state.is_durable):  # if forwarded, the event could loop back here
             raise FunctionNotReady(
                 f"{invocation.function} is no longer durable, and its Trigger has not been updated yet"
@@ -203,6 +206,7 @@ class Invoker:
         )
 
     def _invoke_directly(self, invocation: Invocation, state: FunctionState) -> Reply:
+        require_running(state)
         name, now = state.function.name, self._now()
         latest = now + datetime.timedelta(seconds=self._seconds - MARGIN_SECONDS)
         deadline = min(invocation.deadline or latest, latest)
@@ -274,6 +278,13 @@ def require_deployment(state: FunctionState) -> Deployment:
     if state.deployment is None:
         raise FunctionNotReady(f"{state.function} is {state.phase}: it has no deployed revision yet")
     return state.deployment
+
+
+def require_running(state: FunctionState) -> Deployment:
+    """Like `require_deployment`, but also fail until a function that was stopped serves again."""
+    if state.shutdown:
+        raise FunctionNotReady(f"{state.function} has not started since its tenant was suspended")
+    return require_deployment(state)
 
 
 def _to_reply(invocation: Invocation, response: ResponseEvent) -> Reply:

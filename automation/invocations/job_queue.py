@@ -39,6 +39,9 @@ class JobCluster(Protocol):
     def resume(self, job: str) -> bool:
         """Resume a suspended Job. Return False if it no longer exists."""
 
+    def evict(self, job: str) -> None:
+        """Delete a Job's pod unless it has ended, so that the Job fails as after an eviction."""
+
     def mark_recorded(self, job: str) -> None:
         """Mark a Job's result as recorded, so that Kubernetes deletes the Job an hour later."""
 

@@ -83,7 +83,7 @@ class FunctionStateCache:
             if not record.state.deployment:
                 self._entries.pop(function, None)
             elif self._entries.get(function) is entry:
-                is_stable = self._is_watched and not record.snapshot.is_unfinished
+                is_stable = self._is_watched and not (record.snapshot.is_unfinished or record.state.shutdown)
                 expires_at = math.inf if is_stable else started_at + MAX_AGE_SECONDS
                 self._entries[function] = _Entry(record.state, expires_at)
         return record.state

@@ -10,6 +10,7 @@ import json
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from automation.events import untrusted_json
@@ -80,11 +81,13 @@ class JobRunWatcher:
         if not self._lease.try_acquire():
             return 0
         jobs = {job["metadata"]["name"]: job for job in self._cluster.jobs()}
-        for job in jobs.values():
-            if is_over(job, self._now()) and not should_stop():
-                with _isolated(job["metadata"]["name"]):
-                    self._record_result(job)
         tenants = self._quotas.records
+        for name, job in takewhile(lambda _: not should_stop(), jobs.items()):
+            with _isolated(name):
+                if is_over(job, self._now()):
+                    self._record_result(job)
+                elif not job["spec"].get("suspend") and tenants.must_stop(FunctionId.from_labels(job)):
+                    self._cluster.evict(name)
         paused = {name for name, job in jobs.items() if tenants.is_suspended(FunctionId.from_labels(job))}
         queue = run_queue(jobs.values(), tenants.override_limits(self._limits, Quota.JOBS))
         for queued in queue.admissible(paused, admit=JobAdmission(self._quotas, queue).admit):

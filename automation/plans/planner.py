@@ -27,6 +27,7 @@ from automation.events.model import (
     Reply,
 )
 from automation.function_stacks import records
+from automation.function_stacks.steps import compare_components
 from automation.functions import access, approval_policy, plan_ids, replay_tests, replies, upgrades
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.authors import with_release_attempt
@@ -72,7 +73,14 @@ class Planner:
 
     def preview(self, before: FunctionState, after: FunctionState) -> tuple[Step, ...]:
         """Return the steps of the stack update between two states. Raises PlatformError."""
-        return self.stacks.preview(after.function.stack, function_program(after, self.settings, before))
+        if not before.shutdown:
+            return self.stacks.preview(after.function.stack, function_program(after, self.settings, before))
+        # Gates must see the change of the Knative Service, although it is applied only after the resumption.
+        old, new = (
+            function_program(replace(state, shutdown=None), self.settings, before)
+            for state in (before, after)
+        )
+        return compare_components(old.components, new.components, self.settings.namespace)
 
     def expire(self, function: FunctionId) -> bool:
         """Record that an approval has expired. Return False if none has. Raises PlatformError."""

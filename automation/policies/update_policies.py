@@ -1,5 +1,6 @@
 """Attaches admission, promotion, quotas, approval gates and suspensions to the processing of an event."""
 
+import datetime
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
@@ -7,7 +8,7 @@ from dataclasses import replace
 from automation.builds.preparation import PreparedContext
 from automation.dependencies import Dependencies
 from automation.events.model import FunctionDeploy, FunctionEvent, FunctionId, Reply
-from automation.functions import revisions
+from automation.functions import revisions, suspensions
 from automation.functions.inputs import CodeRequest, EventInput, Promotion
 from automation.functions.quota_usage import Usage, usage_of
 from automation.functions.replies import Decision
@@ -126,8 +127,18 @@ class _Policies:
     def owns_context_bucket(self) -> bool:
         return self._deps.ownership.is_proven()
 
-    def is_suspended(self, function: FunctionId) -> bool:
-        return self._deps.tenants.is_suspended(function)
+    def apply_suspension(
+        self, before: FunctionState, after: FunctionState, now: datetime.datetime
+    ) -> FunctionState:
+        deps, function = self._deps, after.function
+        if after.deployment is None:
+            return after
+        if deps.tenants.must_stop(function):
+            after = suspensions.stop(before, after)
+        elif after.is_stopped:
+            awaited = deps.open_runs.revisions(function) if after.may_have_runs else ()
+            after = suspensions.resume(after, awaited, now, deps.settings.rollout)
+        return suspensions.set_suspended(after, now, suspended=deps.tenants.is_suspended(function))
 
 
 def _has_ttl(event: FunctionEvent) -> bool:

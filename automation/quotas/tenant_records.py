@@ -16,6 +16,7 @@ from typing import Any, Final
 from automation.concurrency.documents import Bucket, Document, Documents
 from automation.errors import Suspended, TenantDeleted
 from automation.events.model import EventMeta, FunctionId
+from automation.functions.state import Shutdown
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.periodic.task_leases import TaskCursor
 from automation.settings import BuildLimits
@@ -90,7 +91,10 @@ _DEFAULT: Final = TenantRecord()
 class TenantRecords:
     """Thread-safe. Until the first read has succeeded, `read` and the checks block or raise PlatformError."""
 
-    def __init__(self, objects: Bucket, marker: TaskCursor, system: System) -> None:
+    def __init__(
+        self, objects: Bucket, marker: TaskCursor, system: System, *, stops_code: bool = False
+    ) -> None:
+        self._stops_code = stops_code
         self._documents = Documents(objects, system)
         self._marker = marker
         self._system = system
@@ -121,6 +125,16 @@ class TenantRecords:
     def is_suspended(self, function: FunctionId) -> bool:
         """Return whether a function must not run."""
         return self.read(function.owner).suspends(function)
+
+    def must_stop(self, function: FunctionId) -> bool:
+        """Return whether a function must have no pods. A paused one keeps them, so that a fix can start."""
+        return self._stops_code and self.read(function.owner).state != State.ACTIVE
+
+    def is_applied(self, function: FunctionId, *, suspended: bool, shutdown: Shutdown | None) -> bool:
+        """Return whether a function in this state follows its tenant's record, or will once it is ready."""
+        if shutdown:
+            return shutdown.is_resuming != self.must_stop(function)
+        return suspended == self.is_suspended(function) and not self.must_stop(function)
 
     def require_existing(self, tenant_id: str) -> None:
         """Raise TenantDeleted if an ID is blocked."""

@@ -1,7 +1,7 @@
 """Makes functions follow their tenant's record after it was suspended or resumed.
 
 The control plane refuses work by the record alone. Triggers, schedules and public addresses bypass it, so
-each function also needs an update of its stack, which reads the record. Its revision stays the same.
+each function also needs an update of its stack, which reads the record. See `functions.suspensions`.
 """
 
 import contextlib
@@ -14,17 +14,18 @@ from automation.background.renewals import ApplyObservation
 from automation.dependencies import Dependencies
 from automation.errors import BacklogFull
 from automation.events.model import FunctionId
-from automation.functions.conditions import Reason
 from automation.functions.inputs import Reconcile
 from automation.periodic.periodic_tasks import Isolated, ShouldStop, map_in_context
 from automation.periodic.task_leases import TaskLease
-from automation.quotas.tenant_records import MAX_AGE_SECONDS, TenantRecord
+from automation.quotas.tenant_records import MAX_AGE_SECONDS, State, TenantRecord
 from automation.tenants.held_events import HeldEvents
 
 TASK: Final = "suspensions"
 CHECK_SECONDS: Final = 3.0
 SETTLING_SECONDS: Final = 2 * MAX_AGE_SECONDS
 """How long other replicas and the consumer may still act on the previous record."""
+DRAIN_SECONDS: Final = 45.0
+"""How long a suspended tenant's Services remain, for the deliveries that are still on their way to them."""
 _BUSY_SECONDS: Final = 0.1
 _LEASE_TIME: Final = datetime.timedelta(seconds=20)
 _THREADS: Final = 8
@@ -60,20 +61,22 @@ class Suspensions:
 
     def _reconcile(self, tenant: str, record: TenantRecord) -> None:
         deps, started_at = self._deps, self._deps.clock().timestamp()
-        applied = {
-            FunctionId.from_json(entry): any(
-                each["reason"] == Reason.SUSPENDED for each in entry["status"]["conditions"]
-            )
-            for entry in deps.function_list.summaries(tenant, skip_unreadable=True)
-            if entry["revision"]
-        }
-        outdated = [function for function in applied if applied[function] != record.suspends(function)]
+        functions = deps.function_list.list_deployed(tenant)
+        outdated = [
+            each
+            for each in functions
+            if not deps.tenants.is_applied(each.function, suspended=each.is_suspended, shutdown=each.shutdown)
+        ]
+        is_draining = record.state != State.ACTIVE and started_at < record.changed_at + DRAIN_SECONDS
+        due = [each.function for each in outdated if not (is_draining and each.is_suspended)]
         with deps.system.executor(_THREADS, TASK) as pool:
-            map_in_context(pool, self._update, outdated)
+            map_in_context(pool, self._update, due)
+        unsettled = {each.function for each in outdated}
+        unsettled |= {each.function for each in functions if each.shutdown and each.shutdown.is_resuming}
         resumed = [
             function for function in self._held.list_functions(tenant) if not record.suspends(function)
         ]
-        for function in (function for function in resumed if function not in outdated):
+        for function in (function for function in resumed if function not in unsettled):
             with (
                 Isolated("failed to release held events", kl_function=str(function)),
                 contextlib.suppress(BacklogFull),
@@ -82,7 +85,7 @@ class Suspensions:
                     self._held.discard(function)
                 elif state.deployment:
                     self._released_count += self._held.release(state.function)
-        if not (outdated or resumed) and started_at > record.changed_at + SETTLING_SECONDS:
+        if not (unsettled or resumed) and started_at > record.changed_at + SETTLING_SECONDS:
             # The readable functions have followed. This fails while another one may not have.
             list(deps.function_list.ids(tenant))
             deps.tenants.update(

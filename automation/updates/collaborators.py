@@ -83,8 +83,10 @@ class UpdatePolicies(Protocol):
     def apply_gates(self, proposal: Proposal) -> tuple[Decision, str]:
         """Return the decision, which may be to wait, and the digest of its approved build outcome."""
 
-    def is_suspended(self, function: FunctionId) -> bool:
-        """Whether a function must get no new work."""
+    def apply_suspension(
+        self, before: FunctionState, after: FunctionState, now: datetime.datetime
+    ) -> FunctionState:
+        """Return the next state of a function, suspended or resumed as its tenant's record requires."""
 
     def owns_context_bucket(self) -> bool:
         """Whether objects that no record names may be deleted by their prefix."""

@@ -577,7 +577,7 @@ def _close_address_first(
 
 def _replaces_instances(command: ApplyStack, change: _Change, deps: Collaborators) -> bool:
     """Whether an update of the objects gives a deployment that already runs another Knative revision."""
-    if change.state.deployment is None:
+    if change.state.deployment is None or change.state.is_stopped or change.record.state.is_stopped:
         return False
     return _needs_new_instances(change.record, deps) or applied_settings.reverts_template(
         change.record, change.state, deps.settings, restores_drift=command.restore
@@ -588,8 +588,9 @@ def _update_stack(command: ApplyStack, change: _Change, deps: Collaborators) -> 
     """Update the function's stack to the next state, and notify the observers."""
     # Plans and lifecycle events are derived before this, so they describe only what was requested.
     if not command.records:
-        suspended = change.state.deployment is not None and deps.policies.is_suspended(change.state.function)
-        change = replace(change, state=replace(change.state, suspended=suspended))
+        change = replace(
+            change, state=deps.policies.apply_suspension(change.record.state, change.state, change.now)
+        )
     replaces_instances = not command.records and _replaces_instances(command, change, deps)
     if replaces_instances:
         replaced = rollouts.replace_instances(change.state, change.now, deps.settings.rollout)

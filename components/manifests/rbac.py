@@ -36,13 +36,14 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         _rule("acme.cert-manager.io", ["challenges"], ["list"]),
     ]
     return [
-        _rule("", ["configmaps", "serviceaccounts"], verbs),
+        _rule("", ["configmaps"], list(dict.fromkeys([*verbs, "list"]))),
+        _rule("", ["serviceaccounts"], verbs),
         _rule("batch", ["jobs"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("batch", ["cronjobs"], verbs),
         # RBAC cannot select names by prefix. `admission_policies.secret_policy` does, but only for writes.
         _rule("", ["secrets"], ["create", "patch", "delete"]),
         _rule("", ["events"], ["list"]),
-        _rule("", ["pods"], ["list", "watch"]),
+        _rule("", ["pods"], ["list", "watch", "delete"]),
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),

@@ -162,6 +162,10 @@ class JobCluster(Fake):
         self.all[job]["status"]["startTime"] = factories.NOW.isoformat()
         return True
 
+    def evict(self, job):
+        self.end(job, reason="BackoffLimitExceeded")
+        self.pods.pop(job, None)
+
     def mark_recorded(self, job):
         if job in self.all:
             self.all[job]["settled"] = True

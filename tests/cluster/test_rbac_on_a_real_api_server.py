@@ -16,17 +16,19 @@ APPLIED = [
     ("sources.knative.dev", "pingsources"),
 ]
 LISTED = [
+    ("", "configmaps"),
     ("batch", "jobs"),
     ("serving.knative.dev", "services"),
     ("serving.knative.dev", "domainmappings"),
     ("sources.knative.dev", "pingsources"),
 ]
-"""The control plane lists unreported builds, pending rollouts, schedules and public addresses by label."""
+"""The control plane lists subscriptions, builds, rollouts, schedules and public addresses by label."""
 MAY = [
     *((SERVICE, verb, *what) for what in APPLIED for verb in ("get", "create", "patch", "delete", "watch")),
     *((SERVICE, "list", *what) for what in LISTED),
     (SERVICE, "list", "", "pods"),
     (SERVICE, "watch", "", "pods"),
+    (SERVICE, "delete", "", "pods"),
     (SERVICE, "list", "", "events"),
     (SERVICE, "get", "", "pods/log"),
     (SERVICE, "create", "", "secrets"),
@@ -47,7 +49,7 @@ MAY_NOT = [
     *((SERVICE, "deletecollection", *what) for what in APPLIED),
     *((SERVICE, "update", *what) for what in APPLIED),
     *((SERVICE, "list", *what) for what in APPLIED if what not in LISTED),
-    *((SERVICE, verb, "", "pods") for verb in ("get", "delete", "patch")),
+    *((SERVICE, verb, "", "pods") for verb in ("get", "deletecollection", "patch")),
     (SERVICE, "create", "", "pods"),
     (MONITOR, "list", "", "events"),
     (SERVICE, "create", "", "pods/exec"),

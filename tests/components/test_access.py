@@ -177,12 +177,13 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{kind: ServiceAccount, name: kaniko-builder, namespace: knative-lambda-{name}}}
         access-build-role rules: [{{apiGroups: [""], resources: [pods, pods/log], verbs: [get]}}]
         access-service-role rules:
-            - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
+            - {{apiGroups: [""], resources: [configmaps], verbs: [{apply}, list]}}
+            - {{apiGroups: [""], resources: [serviceaccounts], verbs: [{apply}]}}
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
             - {{apiGroups: [batch], resources: [cronjobs], verbs: [{apply}]}}
             - {{apiGroups: [""], resources: [secrets], verbs: [create, patch, delete]}}
             - {{apiGroups: [""], resources: [events], verbs: [list]}}
-            - {{apiGroups: [""], resources: [pods], verbs: [list, watch]}}
+            - {{apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
             - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}

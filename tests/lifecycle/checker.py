@@ -73,6 +73,8 @@ class Checker:
             return command.argument.partition("=")[0] not in self.model.environment.quotas
         if command.name in (*ENVIRONMENT_COMMANDS, "wait"):
             return True
+        if command.name in ("suspend", "unsuspend"):
+            return self.model.environment.is_suspended == (command.name == "unsuspend")
         if command.name == "resend":
             return self._last_event is not None
         if command.name in ("approve", "reject"):
@@ -188,7 +190,11 @@ class Checker:
         return reply
 
     def _apply(self, command):
-        self.model.functions[command.target].apply(command)
+        function = self.model.functions[command.target]
+        was_paused = function.is_paused
+        function.apply(command)
+        if was_paused and not function.is_paused:  # The API ends the pause of a deleted function.
+            self._update_tenant()
         if command.name in ("restart", "rotate"):
             self._restarted[command.target] = self.world.controller(command.target).secret_version
 
@@ -232,6 +238,20 @@ class Checker:
         for function in self.model.functions.values():
             function.wait()
 
+    def _run_pause(self, command):
+        self.model.functions[command.target].is_paused = command.name == "pause"
+        self._update_tenant()
+
+    def _run_suspend(self, command):
+        self.model.environment.is_suspended = command.name == "suspend"
+        self._update_tenant()
+
+    _run_resume, _run_unsuspend = _run_pause, _run_suspend
+
+    def _update_tenant(self):
+        paused = [target for target, function in self.model.functions.items() if function.is_paused]
+        self.world.update_tenant(is_suspended=self.model.environment.is_suspended, paused=paused)
+
     def _change_environment(self, command):
         self.model.change_environment(command)
         self.world.update_environment(self.model.environment)
@@ -248,6 +268,8 @@ class Checker:
             for target, function in functions.items()
         }
         yield
+        if self.model.environment.is_suspended:
+            expect("a suspended tenant has no Knative Service", len(world.cluster.all("Service")), 0)
         for target, (previous, traffic_limits, access_limit) in before.items():
             function = functions[target]
             for route in world.routes.pop(target, ()):
@@ -267,6 +289,7 @@ class Checker:
             expect_settings("what serves", pod, revision.spec.pod)
         expect("the public address", route.has_address and bool(route.traffic), function.has_address)
         settings = function.newest.spec.settings if function.newest else {}
+        settings = settings | {"cron": None} if function.is_idle else settings
         applied = self.world.function_wide_settings(target)
         expect_settings("what applies", applied, {name: settings.get(name) for name in applied})
 

@@ -31,6 +31,7 @@ Most commands are those of the CLI. These are not:
     retry           Retries the last build. `cancel` cancels it.
     rotate          Changes the function's Secret and restarts the function, as `secret set` does.
     resend          Sends the last event again.
+    suspend         Suspends the tenant. `unsuspend` resumes it. `pause` and `resume` are for one function.
     traffic         Invokes the revisions that serve.
     wait            Lets time pass, until a timed canary's pause or a watch for errors has ended.
 

@@ -11,7 +11,7 @@ LENGTH = 8
 """Number of commands that a generated sequence runs. Those that make no sense at their turn do not count."""
 
 _CODE = ("v1", "v2", "v3", "broken", "flaky", "crash", "bare", "errors", "wrong", "db")
-_REPEATABLE = ("rollback", "wait", "approve")
+_REPEATABLE = ("rollback", "wait", "approve", "resume", "unsuspend")
 """Commands that may be used twice between deployments. Repeating others would only waste a sequence."""
 _FREQUENT_FEATURES = (
     ("--canary", "promote 30", "promote --all"),
@@ -55,6 +55,11 @@ _FEATURES = (
     ("rollback 1", "rollback 2", "rollback 3"),
     ("delete", "restore"),
     ("resend",),
+    ("pause", "resume", "file:rollout=timed", "wait"),
+    ("pause", "resume", "errors", "traffic", "wait"),
+    ("pause", "resume", "suspend", "unsuspend", "file:cron=1", "file:http=token"),
+    ("suspend", "unsuspend", "file:rollout=timed", "wait"),
+    ("suspend", "unsuspend", "--no-wait", "file:secret=1", "rotate"),
     ("placement", "--no-wait"),
     ("placement", "isolation", "--canary"),
     ("isolation",),

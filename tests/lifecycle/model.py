@@ -19,6 +19,8 @@ _DEFAULTS = {"runtime": "3.14", "handler": "handler", "max": "10"}
 _FUNCTION_WIDE = ("cron", "jobs", "rollout")
 """Settings that apply without a new revision (schedules.md, approvals.md)."""
 _HISTORY_LIMIT = 10
+_REJECTED_IF_SUSPENDED = ("deploy", "configure", "retry", "rollback", "discard", "restore")
+"""The deployments and rollbacks (tenants.md)."""
 
 
 # A pod is what an instance runs: a dictionary of its code and its settings.
@@ -133,6 +135,7 @@ class Environment:
     placement: str = ""
     isolates_tenants: bool = False
     quotas: dict = field(default_factory=dict)
+    is_suspended: bool = False
 
 
 class Function:
@@ -151,7 +154,7 @@ class Function:
         """The last revision that had all traffic."""
         self.steps = ()
         """The percentages that a canary has yet to pass, starting with its current one."""
-        self.is_starting = self._is_timed = self._is_withdrawn = False
+        self.is_starting = self.is_paused = self._is_timed = self._is_withdrawn = False
         self._watched_against = None
         """The target of a rollback while the stable revision is watched for errors."""
         self._build, self.is_building = None, False
@@ -165,8 +168,15 @@ class Function:
         return self.history[-1] if self.history else None
 
     @property
+    def is_idle(self):
+        """tenants.md: a paused or suspended function has no invocations, schedules or public address."""
+        return self.is_paused or self._environment.is_suspended
+
+    @property
     def traffic(self):
         """The revisions that have traffic when none is starting, with their percentages (rollouts.md)."""
+        if self._environment.is_suspended:  # tenants.md: its code stops.
+            return []
         if self.steps:
             return [(self.stable, 100 - self.steps[0]), (self.newest, self.steps[0])]
         return [(self.stable, 100)] if self.stable else []
@@ -181,7 +191,7 @@ class Function:
     def has_address(self):
         """public-functions.md: the address opens when all revisions that serve it are public."""
         accesses = [revision.spec.access for revision, _ in self.traffic]
-        return not self._is_withdrawn and min(accesses, default=CLOSED) != CLOSED
+        return not (self._is_withdrawn or self.is_idle) and min(accesses, default=CLOSED) != CLOSED
 
     @property
     def access_limit(self):
@@ -247,7 +257,11 @@ class Function:
             "cancel": self.is_building,
             "retry": self._build and not self.is_building,
             "restore": self._deleted,
-            "traffic": self.stable and any(has(pod, "errors") for pod, _ in self.traffic_limits),
+            "pause": self.stable and not self.is_paused,
+            "resume": self.is_paused,
+            "traffic": self.stable
+            and not self.is_idle
+            and any(has(pod, "errors") for pod, _ in self.traffic_limits),
         }
         return bool(conditions.get(command.name, self.stable))
 
@@ -357,13 +371,15 @@ class Function:
             self._submit(change)
 
     def end_test(self):
+        if self._environment.is_suspended:
+            return
         change, self.testing = self.testing, None
         if change:
             self._conclude_test(change, judge(change.tested_against.pod, change.spec.pod))
 
     def end_start(self):
         """rollouts.md: a revision that does not start is rolled back, unless it is the first."""
-        while self.is_starting:
+        while self.is_starting and not self._environment.is_suspended:
             self.is_starting = False
             if not _fails_to_start(self.newest.spec.pod):
                 self.newest.has_worked = True
@@ -379,6 +395,8 @@ class Function:
 
     def wait(self):
         """rollouts.md: a watch for errors ends, and a timed canary goes to its next step."""
+        if self.is_idle:
+            return
         self._watched_against = None
         if self.steps and self._is_timed:
             self.steps = self.steps[1:]
@@ -512,6 +530,8 @@ class Model:
     def accepts(self, command):
         """Whether the platform must accept a command that its function allows."""
         function = self.functions[command.target]
+        if self.environment.is_suspended and command.name in _REJECTED_IF_SUSPENDED:
+            return False
         if command.name == "rollback" and command.has("--release"):
             if not (function.runs_last_release and function.last_release.before_release):
                 return False

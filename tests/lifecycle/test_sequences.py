@@ -153,6 +153,18 @@ SEQUENCES = {
     "one approval covers the build and its rollout": (
         "deploy v1 file:http=public; gate changes; deploy v3; approve",
     ),
+    "a canary does not advance without invocations": (
+        "deploy v1; deploy v2 file:rollout=timed; pause; wait; resume; wait",
+        "deploy v1; deploy v2 file:rollout=timed; suspend; wait; unsuspend; wait",
+    ),
+    "an error watch does not end without invocations": (
+        "deploy v1; pause; deploy errors; wait; restart; resume; traffic",
+        "deploy v1; deploy errors; suspend; wait; unsuspend; traffic",
+    ),
+    "nothing starts a suspended tenant's code": (
+        "deploy v1 file:http=token; pause; suspend; rotate; placement; deploy v2; unsuspend; resume",
+        "deploy v1; deploy v2 --try --no-wait; suspend; unsuspend",
+    ),
     "a failed build needs no approval": ("deploy v1; gate changes; deploy broken; approve",),
 }
 

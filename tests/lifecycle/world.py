@@ -16,8 +16,10 @@ from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.automatic_rollback import FAILURE_GRACE
 from automation.functions.description import describe
 from automation.functions.releases import list_releases
+from automation.quotas.tenant_records import State
 from automation.rollouts.rollout_watcher import InvocationCounts, RolloutWatcher
 from automation.secrets.function_secrets import secret_name_of
+from automation.tenants.suspension import DRAIN_SECONDS
 from components.manifests.function import ROLLOUT
 from components.settings.tenants import TenantSettings
 from tests.automation.memory_stores import MemorySecretStorage
@@ -122,6 +124,20 @@ class World(Backends):
     def reject(self, target, plan_id):
         self._call(lambda: self._deps.planner.reject(FUNCTIONS[target], plan_id, ApprovalOutcome()))
 
+    def update_tenant(self, *, is_suspended, paused):
+        """Write the tenant's record, and let its functions follow."""
+        changes = {
+            "state": State.SUSPENDED if is_suspended else State.ACTIVE,
+            "paused": [str(FUNCTIONS[target]) for target in paused],
+            "changed_at": self.outside.time(),
+        }
+        update = self._deps.tenants.update
+        self._call(lambda: update(FUNCTIONS[""].owner, lambda record: replace(record, **changes)))
+        self._run_task(self._automation.suspensions)
+        if is_suspended:
+            self.scheduler.run(DRAIN_SECONDS)
+            self._run_task(self._automation.suspensions)
+
     def invoke(self, target):
         knative = self.controller(target)
         knative.invoked |= knative.traffic.keys()
@@ -213,4 +229,4 @@ def _create_settings(environment):
     )
     rules = [{"name": environment.gate, "when": _GATES[environment.gate]}] if environment.gate else ()
     rollout = RolloutPolicy(failures=FailureLimit(percent=5, watch_seconds=WAIT_SECONDS))
-    return create_settings(rules, tenants=tenants, rollout=rollout)
+    return create_settings(rules, tenants=tenants, rollout=rollout, defaults="v0.5")

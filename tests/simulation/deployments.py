@@ -31,6 +31,7 @@ _UNUSED_WORDS = (
     *ENVIRONMENT_COMMANDS,
     *("@", "--from-stage", "rollback --release"),
     *("--no-wait", "approve", "reject", "resend", "traffic", "wait"),
+    *("pause", "resume", "suspend", "unsuspend"),
 )
 """There is one function in one environment. Senders approve and resend by themselves, and never wait."""
 _EXTRA_WORDS = (

@@ -50,6 +50,14 @@ class KubernetesJobRuns(NamespaceClient):
     def resume(self, job: str) -> bool:
         return self._patch(f"{self._jobs}/{job}", {"spec": {"suspend": False}})
 
+    def evict(self, job: str) -> None:
+        for pod in self._list_job_pods(job):
+            has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+            if not (has_ended or "deletionTimestamp" in pod["metadata"]):
+                with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
+                    options = {"preconditions": {"uid": pod["metadata"]["uid"]}}
+                    self._client.delete(f"{self._pods}/{pod['metadata']['name']}", options)
+
     def mark_recorded(self, job: str) -> None:
         lifetime = {"ttlSecondsAfterFinished": job_run.RECORDED_TTL_SECONDS}
         self._patch(

@@ -1,4 +1,8 @@
-"""Watches functions' subscriptions, which are stored as annotations of their Knative Services."""
+"""Watches functions' subscriptions, which are stored as annotations of their Knative Services.
+
+While a function is stopped, its ConfigMap has those annotations. It gets them before the Service is deleted,
+and keeps them until the next Service is ready, so no event is missed.
+"""
 
 import contextlib
 import math
@@ -9,7 +13,8 @@ from automation.adapters.kubernetes.client import NamespaceClient, translate_err
 from automation.adapters.kubernetes.pod_watch import WATCH_SECONDS
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.invocations.subscribers import Subscription
-from components.manifests.function import ANSWERS, ON
+from automation.settings import AutomationSettings
+from components.manifests.function import ANSWERS, ON, config_name
 from kn_common.kubernetes_client.rest import Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
@@ -18,10 +23,16 @@ _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
 class KubernetesSubscriptions(NamespaceClient):
     """See SubscriptionSource."""
 
+    def __init__(self, settings: AutomationSettings) -> None:
+        super().__init__(settings)
+        self._config_maps = self._path("/api/v1", "configmaps")
+        self._may_stop = settings.has_defaults("v0.5")
+
     def list_all(self) -> tuple[dict[FunctionId, Subscription], str]:
         with translate_errors(self._ERROR_PREFIX):
             service_list = self._client.list(self._services, labels=_SUBSCRIBER_SELECTOR)
-        subscriptions = dict(map(_parse_subscription, service_list["items"]))
+        stopped = self._list(self._config_maps, _SUBSCRIBER_SELECTOR) if self._may_stop else []
+        subscriptions = dict(map(_parse_subscription, [*stopped, *service_list["items"]]))
         return subscriptions, service_list["metadata"]["resourceVersion"]
 
     def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
@@ -39,9 +50,14 @@ class KubernetesSubscriptions(NamespaceClient):
                 for kind, service in changes:
                     version = service["metadata"]["resourceVersion"]
                     if kind != "BOOKMARK":
-                        function, subscription = _parse_subscription(service)
-                        is_subscriber = kind != "DELETED" and ON in service["metadata"]["labels"]
-                        yield function, subscription if is_subscriber else Subscription()
+                        yield FunctionId.from_labels(service), self._read_change(kind, service)
+
+    def _read_change(self, kind: str, service: Mapping[str, Any]) -> Subscription:
+        source: Mapping[str, Any] | None = service if ON in service["metadata"]["labels"] else None
+        if source and kind == "DELETED":
+            path = f"{self._config_maps}/{config_name(service['metadata']['name'])}"
+            source = self._find(path) if self._may_stop else None
+        return _parse_subscription(source)[1] if source else Subscription()
 
 
 def _parse_subscription(service: Mapping[str, Any]) -> tuple[FunctionId, Subscription]:

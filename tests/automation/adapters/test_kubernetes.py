@@ -44,6 +44,7 @@ POD = {"restartPolicy": "Never", "containers": [{"name": "kaniko", "image": "reg
 KINDS = {
     "Pod": ("api/v1", {"spec": POD}),
     "Event": ("api/v1", {}),
+    "ConfigMap": ("api/v1", {}),
     "Job": ("apis/batch/v1", {"spec": {"suspend": True, "template": {"spec": POD}}}),
     "Service": ("apis/serving.knative.dev/v1", {"spec": {"template": {"spec": POD}}}),
     "DomainMapping": ("apis/serving.knative.dev/v1beta1", {"spec": {"ref": {"name": "f"}}}),
@@ -251,6 +252,21 @@ def test_watch_also_reports_functions_without_subscriptions(cluster):
     _, version = (subscriptions := cluster.adapter(KubernetesSubscriptions)).list_all()
     cluster.put("Service", "lambda-acme-silent", labels_for("silent"))
     assert next(subscriptions.watch(version, 240)) == (FunctionId("acme", "silent"), Subscription())
+
+
+def test_stopped_function_stays_subscribed_and_a_deleted_one_does_not(cluster):
+    cluster.settings = replace(cluster.settings, defaults="v0.5")
+    on = '[{"type": "order.created"}]'
+    for name in ("stopped", "deleted"):
+        cluster.put("Service", name, labels_for(name) | {ON: "events"}, {ON: on})
+    _, version = (subscriptions := cluster.adapter(KubernetesSubscriptions)).list_all()
+    cluster.put("ConfigMap", "stopped-config", labels_for("stopped") | {ON: "events"}, {ON: on})
+    cluster.put("ConfigMap", "deleted-config", labels_for("deleted"))
+    changes = subscriptions.watch(version, 10)
+    for name, expected in (("stopped", on), ("deleted", "")):
+        cluster.client.delete(f"{cluster.path('Service')}/{name}", {})
+        assert next(changes) == (FunctionId("acme", name), Subscription(expected))
+    assert subscriptions.list_all()[0] == {FunctionId("acme", "stopped"): Subscription(on)}
 
 
 def test_task_cursor_is_shared_and_conditional(cluster):

@@ -1,0 +1,103 @@
+"""With `defaults: v0.5`, a suspended tenant has no pods. The reference model covers its rollouts."""
+
+import pytest
+
+from automation.functions.inputs import RolloutObserved
+from components.manifests.function import ON
+from tests.automation.tables import cases
+from tests.service.clients import error_text
+from tests.service.durable_helpers import deploy_refunds, start_waiting_run, wait_for_state
+from tests.service.rest_harness import GATES
+from tests.service.test_resource_quotas import admit_jobs
+from tests.service.test_tenant_management import JOB_START, Platform
+
+
+@pytest.fixture
+def world(make):
+    return make(Platform, settings={"defaults": "v0.5"})
+
+
+def list_kinds(world):
+    return {kind for kind, _ in world.cluster.objects} - {"Job"}
+
+
+async def set_suspended(world, suspended):
+    await world.put_tenant(world.function.owner, suspended=suspended)
+    await world.settle()
+
+
+@cases(("v0.4", set()), ("v0.5", {"Service"}))
+async def test_service_is_deleted_after_deliveries_have_drained(defaults, deleted, make):
+    world = make(Platform, settings={"defaults": defaults})
+    await world.create("acme/app", scaling={"minReplicas": 1})
+    world.ready()
+    before = list_kinds(world)
+    await world.put_tenant(suspended=True)
+    for seconds, expected in ((0, set()), (40, set()), (10, deleted)):
+        world.clock.forward(seconds=seconds)
+        world.automation.suspensions.run_once()
+        assert (world.recorded.suspended, before - list_kinds(world)) == (True, expected)
+
+
+@cases(("ready",), ("failed",))
+async def test_events_are_held_until_the_start_has_ended(result, world):
+    await world.create("acme/app", on=["block.mined"])
+    await set_suspended(world, True)
+    assert "block.mined" in world.cluster.the("ConfigMap")["metadata"]["annotations"][ON]
+    await world.deliver("stopped")
+
+    await set_suspended(world, False)
+    assert (await world.deliver("starting")).status_code == 202
+    assert (await world.automation.lookups.delivery_settings(world.function))["durable"]
+    assert "has not started since" in error_text(await world.invoke("acme/app"), 409)
+    assert world.starts.sent == []
+
+    world.ready() if result == "ready" else world.fail("exit code 1")
+    await world.settle()
+    assert sorted(event["id"] for event in world.starts.sent) == ["starting", "stopped"]
+    assert (world.describe()["phase"], world.describe()["revision"]) == (result, 1)
+    assert ON not in world.cluster.the("ConfigMap")["metadata"]["labels"]
+
+
+async def test_waiting_run_continues_on_its_own_revision(world):
+    handler, called = await deploy_refunds(world), []
+    world.ready()
+    run, first = await start_waiting_run(world.api), world.container()
+    await world.create("shop/refunds", durable={})
+    world.ready()
+    second = world.container()
+    world.functions.call = lambda name, *rest: called.append(name) or handler.call(name, *rest)
+    await set_suspended(world, True)
+    (await world.api.post(f"/runs/{run}/answer", json={"step": "finance", "result": 1})).raise_for_status()
+
+    await set_suspended(world, False)
+    assert world.container() == first != second
+    world.automation.process_observation(
+        world.function, RolloutObserved(number=1, ready=True, revision="new")
+    )
+    assert (world.container(), called) == (second, [])
+    world.ready()
+    await wait_for_state(world.api, run, "succeeded")
+    assert {"revisionName": "new", "tag": "r1"} in world.cluster.the("Service")["spec"]["traffic"]
+    assert called == [f"r1-{world.function.name}"]
+
+
+@cases((2, ["acme"], "running"), (1, [], "failed"))
+async def test_running_job_is_evicted_by_a_suspension_but_not_by_a_pause(tries, resumed, state, world):
+    await world.create("acme/app", jobs={"tries": tries})
+    run = (await world.post(JOB_START, "acme/app", {})).json()["run_id"]
+    admit_jobs(world)
+    await world.api.put("/functions/acme/app/pause")
+    assert [admit_jobs(world) for _ in range(2)][-1] == ["acme"]
+    await world.api.delete("/functions/acme/app/pause")
+    await world.put_tenant(suspended=True)
+    assert [admit_jobs(world) for _ in range(3)][-1] == []
+    await world.put_tenant(suspended=False)
+    assert (admit_jobs(world), world.parts.runs.find(run).state) == (resumed, state)
+
+
+async def test_gates_apply_to_a_stopped_function(make):
+    world = make(Platform, gates=GATES, settings={"defaults": "v0.5"})
+    await world.create("acme/app")
+    await set_suspended(world, True)
+    assert (world.recorded.is_stopped, (await world.send(world.delete())).status) == (True, "parked")
