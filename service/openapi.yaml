@@ -34,7 +34,7 @@ paths:
           description: The result of the event, or the function's response to a synchronous invocation.
           content: &event_answers
             application/json:
-              schema: {anyOf: [{$ref: '#/components/schemas/Answer'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]}
+              schema: {$ref: '#/components/schemas/EventReply'}
         '202':
           description: The asynchronous invocation was accepted.
           content: *event_answers
@@ -42,7 +42,7 @@ paths:
           description: The request is invalid. `details` lists every problem.
           content: &event_errors
             application/json:
-              schema: {anyOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]}
+              schema: {$ref: '#/components/schemas/EventError'}
         '401':
           description: The token is missing or invalid, or the event has no valid signature.
           content: *event_errors
@@ -118,8 +118,13 @@ paths:
       responses: *event_responses
       requestBody: &structured_event
         required: true
-        description: A structured event. Batches and the binary mode work as on `/`, but client generators need a single content type.
-        content: {application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}}
+        description: |
+          A structured event, a batch, or an event's data in binary mode. Set `Content-Type`, because most clients default to `application/json`,
+          which selects the binary mode. The schemas of the last two are those of `POST /`: some generators cannot handle more than one.
+        content:
+          application/cloudevents+json: {schema: {$ref: '#/components/schemas/CloudEvent'}}
+          application/cloudevents-batch+json: {}
+          application/json: {}
   /cloud-events:
     post:
       operationId: sendCloudEvents
@@ -291,13 +296,24 @@ paths:
 
         To get the next page, pass `next` from the response as the `after` parameter. `complete: false` means that not all dead letters were examined;
         repeat the request. `GET /api/dlq` returns the number of dead letters, their causes, and what is blocking replays.
-      responses: *event_of_plan_responses
+      responses:
+        <<: *event_of_plan_responses
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterList'}}}}
+      parameters:
+      - {name: filter, in: query, schema: {type: string}}
+      - {name: maxAge, in: query, schema: {type: string}}
+      - {name: minAge, in: query, schema: {type: string}}
+      - {name: count, in: query, schema: {type: integer}}
+      - {name: place, in: query, schema: {type: string}}
+      - {name: after, in: query, schema: {type: string}}
       security: [{token: []}]
   /api/dlq/letters/{letter}:
     get:
       operationId: deadLetter
       summary: Get a dead letter, including its body
-      responses: *event_of_plan_responses
+      responses:
+        <<: *event_of_plan_responses
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetter'}}}}
       security: [{token: []}]
     parameters: [{name: letter, in: path, required: true, schema: {type: string}}]
   /api/dlq/letters/{letter}/replay:
@@ -306,7 +322,7 @@ paths:
       summary: Replay a dead letter
       responses: *event_of_plan_responses
       security: [{token: []}]
-      requestBody: {content: {application/json: {schema: {type: object}}}}
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: true}}}}
     parameters: [{name: letter, in: path, required: true, schema: {type: string}}]
   /api/dlq/replay:
     post:
@@ -322,7 +338,7 @@ paths:
         `POST /dlq/process` to the Service `knative-lambda-dlq-handler`.
       responses: *event_of_plan_responses
       security: [{token: []}]
-      requestBody: {content: {application/json: {schema: {type: object}}}}
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: true}}}}
   /api/dlq/purge:
     post:
       operationId: purgeDeadLetters
@@ -332,7 +348,7 @@ paths:
         true}`.
       responses: *event_of_plan_responses
       security: [{token: []}]
-      requestBody: {content: {application/json: {schema: {type: object}}}}
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: true}}}}
   /async-jobs/stats:
     get:
       operationId: queue
@@ -489,7 +505,27 @@ paths:
       operationId: callFunction
       summary: Invoke a function and wait for its response
       description: Needs a token with the `deploy` permission. On port 8081, a function of the same tenant needs no token.
-      responses: *event_responses
+      responses:
+        '200':
+          description: "The function's response. With `defaults: v0.5`, it has `error` if the handler has returned a status of 400 or more."
+          content: &invocation_reply {application/json: {schema: {$ref: '#/components/schemas/InvocationReply'}}}
+        '202': {description: The durable run continues., content: *invocation_reply}
+        '400': &invocation_error
+          description: The request was rejected, or the function has failed. The statuses are those of `POST /`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/InvocationError'}}}
+        '401': *invocation_error
+        '403': *invocation_error
+        '404': *invocation_error
+        '408': *invocation_error
+        '409': *invocation_error
+        '412': *invocation_error
+        '413': *invocation_error
+        '415': *invocation_error
+        '422': *invocation_error
+        '429': *invocation_error
+        '500': *invocation_error
+        '503': *invocation_error
+        '504': *invocation_error
       security: [{token: []}, {}]
       requestBody: {content: {application/json: {schema: {}}}, description: The payload that the function receives as its event.}
     parameters: &function
@@ -1588,6 +1624,21 @@ paths:
         '503': *unavailable
       security: [{token: []}]
     parameters: *build
+webhooks:
+  outcome:
+    post:
+      summary: The outcome of an asynchronous invocation, sent to `outcomeCallbackUri` and signed as a Standard Webhook
+      parameters:
+      - {name: webhook-id, in: header, required: true, schema: {type: string}}
+      - {name: webhook-timestamp, in: header, required: true, schema: {type: string}}
+      - {name: webhook-signature, in: header, required: true, schema: {type: string}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Outcome'}}}}
+      responses: &callback_responses {2XX: {description: The receiver has stored the callback.}}
+  scheduler:
+    post:
+      summary: The outcome of a build or an invocation with a context ID, sent to `schedulerUri`
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/SchedulerCallback'}}}}
+      responses: *callback_responses
 components:
   schemas:
     Error:
@@ -1613,11 +1664,94 @@ components:
         subject: {type: string, minLength: 1}
         time: {type: string, format: date-time}
         data: {}
+        data_base64: {type: string, description: 'Binary data, in place of `data`.'}
+        datacontenttype: {type: string}
+        thirdpartyid: {type: string, description: 'The tenant, or `TENANT..STAGE`, to which the event is confined.'}
+        correlationid: {type: string}
+        allownosubscribers: {type: [boolean, string], description: Whether to accept a custom event that has no subscribers.}
+        dryrun: {type: [boolean, string], description: Whether to return a plan and change nothing.}
+        planid: {type: string, description: The plan that the event approves.}
       required: [specversion, id, source, type]
+      additionalProperties: true
+    DeploymentData:
+      type: object
+      description: The data of `io.knative.lambda.command.function.deploy`. The event's `subject`, or else `metadata`, names the function.
+      properties:
+        metadata: {type: object, properties: {namespace: {type: string}, name: {type: string}}}
+        spec: {$ref: '#/components/schemas/FunctionSpec'}
+        reason: {type: string}
+      required: [spec]
+      additionalProperties: true
+    FunctionSpec:
+      type: object
+      description: See docs/reference/function-yaml.md. GET /schemas has the complete rules.
+      properties:
+        source: {$ref: '#/components/schemas/FunctionSource'}
+        runtime:
+          type: object
+          properties:
+            language: {type: string, enum: [python, nodejs, go], description: 'For TypeScript, upload an archive. Inline code is not compiled.'}
+            version: {type: string}
+            handler: {type: string}
+            command: {type: string}
+            protocol: {type: string}
+        'on': {type: array, items: {anyOf: [{type: string}, &section {type: object, additionalProperties: true}]}}
+        emits: &strings {type: array, items: {type: string}}
+        allowLoop: {type: boolean}
+        env: {anyOf: [{type: object, additionalProperties: {type: string}}, {type: array, items: *section}]}
+        secrets: *strings
+        connections: *strings
+        timeoutSeconds: {type: integer}
+        retries: {type: object, properties: {attempts: {type: integer}, errors: {type: string}}}
+        scaling: {type: object, additionalProperties: {type: integer}}
+        resources: *section
+        schedules: {type: array, items: *section}
+        rollout: *section
+        canary: {type: array, items: {type: integer}}
+        replayTest: {type: boolean}
+        jobs: *section
+        build: *section
+        http: &section_or_switch {anyOf: [{type: boolean}, *section]}
+        durable: *section_or_switch
+        history: *section_or_switch
+      required: [source]
+    FunctionSource:
+      type: object
+      description: The property that `type` names is required.
+      properties:
+        type: {type: string, enum: [s3, minio, inline, image, stage, revision]}
+        s3: &code_location {type: object, properties: {bucket: {type: string}, key: {type: string}, prefix: {type: string}}}
+        minio: *code_location
+        inline: {type: object, properties: {code: {type: string}, dependencies: {anyOf: [{type: string}, *strings]}}, required: [code]}
+        image: {type: object, properties: {repository: {type: string}, tag: {type: string}, digest: {type: string}}, required: [repository]}
+        stage: {type: object, properties: {name: {type: string}, revision: {type: integer}}, required: [name]}
+        revision: {type: object, properties: {number: {type: integer}}, required: [number]}
+        useFunctionYaml: {anyOf: [{type: boolean}, *strings]}
+      required: [type]
+    Outcome:
+      type: object
+      description: See docs/reference/event-types.md#outcome-callbacks.
+      properties:
+        tenant: {type: string}
+        stage: {type: string}
+        function: {type: [string, 'null']}
+        event: {type: object, properties: {id: {type: string}, correlationId: {type: string}}, required: [id, correlationId]}
+        time: {type: string, format: date-time}
+        succeeded: {type: boolean}
+        statusCode: {type: integer, description: The status of the result. It is absent if the handler has not returned.}
+        result: {description: 'The handler''s return value, or null.'}
+        error: {type: [object, 'null'], properties: {code: {type: string}, message: {type: string}}, required: [code, message]}
+        willReplay: {type: boolean, description: Whether another outcome follows after an automatic replay.}
+        eventDiscarded: {type: boolean, description: Whether the failed event has no dead letter.}
+      required: [tenant, stage, function, event, time, succeeded, result, error, willReplay]
+    SchedulerCallback:
+      type: object
+      properties: {contextId: {type: string}, succeeded: {type: boolean}, eventEntries: {type: array, items: {}}, errorMessage: {type: string}}
+      required: [contextId, succeeded, eventEntries, errorMessage]
     Answer:
       type: object
       description: The reply to an event. Additional properties depend on the status. With `planned` and `parked`, they are those of `Plan`.
-      properties:
+      properties: &reply_properties
         status: {type: string}
         message: {type: string}
         timestamp: {type: string, format: date-time}
@@ -1634,14 +1768,27 @@ components:
     FunctionAnswer:
       type: object
       description: The data of a response event. See GET /schemas.
-      properties:
+      properties: &response_properties
         functionName: {type: string}
         invocationId: {type: string}
         correlationId: {type: string}
         result: {type: object, properties: {statusCode: {type: integer}, body: {description: The handler's return value.}}}
-        error: {type: object, properties: {code: {type: string}, message: {type: string}, retryable: {type: boolean}}, required: [code, message]}
+        error: &function_error {type: object, properties: {code: {type: string}, message: {type: string}, retryable: {type: boolean}}, required: [code, message]}
       required: [functionName, invocationId, correlationId]
-    BatchAnswer: {type: object, properties: {results: {type: array, items: {type: object}}}, required: [results], additionalProperties: false}
+    BatchAnswer: {type: object, properties: &batch_properties {results: {type: array, items: *section}}, required: [results], additionalProperties: false}
+    # These unions repeat the properties of their members, so that a TypeScript client can read them without narrowing.
+    EventReply:
+      oneOf: [{$ref: '#/components/schemas/Answer'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]
+      properties: {<<: [*reply_properties, *response_properties, *batch_properties]}
+    EventError:
+      oneOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/FunctionAnswer'}, {$ref: '#/components/schemas/BatchAnswer'}]
+      properties: &failure_properties {error: {anyOf: [{type: string}, *function_error]}, error_type: {type: string}}
+    InvocationReply:
+      oneOf: [{$ref: '#/components/schemas/Answer'}, {$ref: '#/components/schemas/FunctionAnswer'}]
+      properties: {<<: [*reply_properties, *response_properties]}
+    InvocationError:
+      oneOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/FunctionAnswer'}]
+      properties: *failure_properties
     Build:
       type: object
       properties:
@@ -2709,7 +2856,41 @@ components:
       required: [sha256, bucket, key, size_bytes]
       additionalProperties: false
       description: Use `bucket` and `key` in `spec.source.s3` of a function spec.
-    DeadLetters: {type: object, description: See docs/operations/dead-letter-queue.md.}
+    DeadLetters:
+      type: object
+      description: The queue's status, or the result of a replay or a purge. See docs/operations/dead-letter-queue.md.
+      properties: {waiting: {type: integer}, replayed: {type: integer}, failed: {type: integer}, purged: {type: integer}, complete: {type: boolean}}
+      additionalProperties: true
+    DeadLetterList:
+      type: object
+      properties:
+        letters: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}
+        count: {type: integer}
+        total: {type: integer}
+        next: {type: [string, 'null']}
+        complete: {type: boolean}
+      required: [letters, count, total, next, complete]
+    DeadLetter:
+      type: object
+      properties:
+        id: {type: string}
+        event_id: {type: [string, 'null']}
+        source: {type: [string, 'null']}
+        type: {type: [string, 'null']}
+        subject: {type: [string, 'null']}
+        third_party_id: {type: [string, 'null']}
+        call:
+          type: [object, 'null']
+          description: The failed invocation.
+          properties: {function: {type: string}, type: {type: string}, subject: {type: [string, 'null']}, run_id: {type: string}}
+          required: [function, type, subject, run_id]
+        cause: {type: string}
+        category: {type: string}
+        replays: {type: integer}
+        kept_at: {type: [string, 'null']}
+        data: {type: string, description: 'The first 64 KiB of the body, if it is text. A list omits it.'}
+      required: [id, event_id, source, type, subject, third_party_id, cause, category, replays, kept_at]
+      additionalProperties: true
     Holder:
       type: object
       properties:

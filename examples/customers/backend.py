@@ -22,7 +22,8 @@ parser = f"{customer}/parser"
 client.set_tenant(customer, quotas={"functions": 5})
 try:
     client.set_secrets(parser, {"API_KEY": "the customer's key"})
-    deployment = client.deploy(parser, PARSER, spec={"on": ["block.mined"], "secrets": ["API_KEY"]})
+    spec = {"on": ["block.mined"], "secrets": ["API_KEY"], "retries": {"errors": "all"}}
+    deployment = client.deploy(parser, PARSER, spec=spec)
     print("deployed revision", deployment.revision)
 
     event = client.publish("block.mined", {"transfers": [12, 30]}, tenant=customer)

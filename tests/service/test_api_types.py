@@ -17,6 +17,7 @@ from typing import (
 import pytest
 
 from automation.api_types import builds, functions, plans, releases, rollouts, runs, status
+from automation.schemas import definition
 from service import openapi
 
 SCHEMAS = json.loads(openapi.document_json())["components"]["schemas"]
@@ -105,3 +106,12 @@ def test_comparison_reports_nested_differences():
         "Items[].colour: only in the schema",
         "Items[].name: the schema does not allow null",
     ]
+
+
+def test_deployment_has_the_sections_and_sources_of_its_event_schema():
+    sections = definition("function")["properties"]["spec"]["properties"]
+    source_keys = {key for source in sections["source"]["oneOf"] for key in source["properties"]}
+    legacy_names = {"answers", "calls", "eventing", "try"}
+
+    assert SCHEMAS["FunctionSpec"]["properties"].keys() == sections.keys() - legacy_names
+    assert SCHEMAS["FunctionSource"]["properties"].keys() == source_keys

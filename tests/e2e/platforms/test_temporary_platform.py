@@ -131,8 +131,11 @@ def test_mistake_starts_nothing(start, arguments, status, message):
     assert (process.returncode, output, message in errors, "starting" in errors) == (status, "", True, False)
 
 
-def test_customers_example_is_one_command():
-    (transcript,) = blocks((ROOT / "examples/customers/README.md").read_text(), "console")
+@pytest.mark.parametrize(
+    "folder", [pytest.param(".", id="python"), pytest.param("typescript", marks=pytest.mark.downloads)]
+)
+def test_customers_example_is_one_command(folder):
+    (transcript,) = blocks((ROOT / "examples/customers" / folder / "README.md").read_text(), "console")
     command, *expected = transcript.splitlines()
 
-    assert subprocess.check_output([command.removeprefix("$ ")], cwd=ROOT, text=True).splitlines() == expected
+    assert subprocess.check_output(command.split()[1:], cwd=ROOT, text=True).splitlines() == expected
