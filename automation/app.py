@@ -280,6 +280,7 @@ class Automation:
             job_runs=deps.job_runs,
             runs=self.runs,
             stopped_loops=StoppedLoops(system),
+            marks_error_statuses=settings.has_defaults("v0.5"),
             resolve=self.lookups.resolve,
             periodic_tasks=self.periodic_tasks,
             readers=self.readers,

@@ -3,6 +3,7 @@
 Encoding would change an event's data and its size: it escapes characters, and expands numbers such as 1e9.
 """
 
+import contextlib
 import json
 import re
 from collections.abc import Container, Mapping
@@ -11,7 +12,8 @@ from typing import Final
 from automation.events.json_text import JsonText, encode
 
 _SEPARATOR: Final = re.compile(r"\s*(?:[{,:]\s*)?")
-_DECODER: Final = json.JSONDecoder()
+_DECODER: Final = json.JSONDecoder(parse_int=len)
+"""It only finds the ends of values. `int` would reject a number with thousands of digits."""
 MAX_DECODED_BYTES: Final = 256 * 1024
 """Decoding takes up to 25 times a document's size in memory, so larger ones are only scanned."""
 _MAX_MEMBERS: Final = 10_000
@@ -20,7 +22,7 @@ _TO_NEXT_BRACKET: Final = re.compile(rf"(?:{_NO_BRACKETS}|[\[{{](?:{_NO_BRACKETS
 """It passes over strings, and over arrays and objects that contain no others."""
 
 
-def read_members(body: bytes) -> dict[str, JsonText]:
+def read_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, JsonText]:
     """Return an object's members with the original text of their values. Raises ValueError for others."""
     if (encoding := json.detect_encoding(body)) != "utf-8":
         body = body.decode(encoding, "surrogatepass").encode("utf-8", "surrogatepass")
@@ -31,6 +33,8 @@ def read_members(body: bytes) -> dict[str, JsonText]:
             raise ValueError("not a JSON object")
         name, position = _DECODER.raw_decode(text, start)
         name = name if name.isascii() else json.loads(body[start:position])
+        if rejects_duplicates and name in members:
+            raise ValueError("an object has duplicate keys")
         start = _skip_separator(text, position)
         position = _skip_value(text, start)
         members[name] = JsonText(body[start:position])
@@ -46,9 +50,12 @@ def replace_members(body: bytes, added: Mapping[str, str], removed: Container[st
 
 
 def _skip_value(text: str, start: int) -> int:
-    """Return the end of a value. In a large document, arrays and objects are not validated."""
-    if len(text) <= MAX_DECODED_BYTES or not text.startswith(("[", "{"), start):
+    """Return the end of a value. In a large or very deep document, arrays and objects are not validated."""
+    if not text.startswith(("[", "{"), start):
         return _DECODER.raw_decode(text, start)[1]
+    if len(text) <= MAX_DECODED_BYTES:
+        with contextlib.suppress(RecursionError):
+            return _DECODER.raw_decode(text, start)[1]
     position, depth = start + 1, 1
     while depth:
         if not (match := _TO_NEXT_BRACKET.match(text, position)):

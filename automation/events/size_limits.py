@@ -21,7 +21,7 @@ MAX_ATTRIBUTES: Final = 200
 MAX_EVENT_BYTES: Final = MAX_DATA_BYTES + MAX_ATTRIBUTES_BYTES
 """The body of an event, in either content mode."""
 MAX_API_BYTES: Final = 2 * _MIB + MAX_ATTRIBUTES_BYTES
-"""The body of a request to the event API, and of any command or invocation that the control plane parses."""
+"""The body of a command, an invocation or a batch, and of any request to the event API without a token."""
 MAX_RESULT_BYTES: Final = 8176 * _KIB
 """A handler's result. Its response is an event, and so is each event in it once it is encoded again."""
 

@@ -10,14 +10,21 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, Protocol
 
+from automation.concurrency import large_payloads
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import CustomEvent, FunctionId, Invocation, JobStart, Reply, ResponseEvent
+from automation.events.results import MIN_ERROR_STATUS
 from automation.functions import replies
 from automation.invocations.custom_events import ALLOW_NO_SUBSCRIBERS, CustomEventRouter, contains_events
 from automation.invocations.invoker import Invoker
 from automation.invocations.messages import direct_request
-from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, withheld_error
+from automation.invocations.responses import (
+    as_entry,
+    mark_error_status,
+    may_have_error_status,
+    withheld_error,
+)
 from automation.invocations.signed_invocations import SignedInvocations
 from automation.periodic.periodic_tasks import LOGS, RUNS, PeriodicTasks
 from automation.runs.stopped_loops import StoppedLoops
@@ -52,6 +59,8 @@ class InvocationHandler:
     periodic_tasks: PeriodicTasks
     readers: BoundedExecutor
     system: System
+    marks_error_statuses: bool
+    """Whether clients get an error for a returned error status. Functions and the Broker never do."""
     _follow_ups: set[asyncio.Task[None]] = field(default_factory=set, init=False)
 
     async def handle(self, event: Invocation | JobStart | CustomEvent) -> Reply:
@@ -83,6 +92,15 @@ class InvocationHandler:
             # Wait briefly, so that a crash loses no events and a slow Broker blocks no response.
             publishing = self._start_follow_up(self._publish_returned_events(event, reply.answer))
             await asyncio.wait([publishing], timeout=MAX_PUBLISH_WAIT_SECONDS)
+        is_for_client = not (event.meta.is_nested or event.meta.is_from_broker)
+        if (
+            self.marks_error_statuses
+            and is_for_client
+            and reply.answer
+            and may_have_error_status(reply.answer)
+        ):
+            marked = await large_payloads.run(len(reply.answer.body), mark_error_status, reply.answer)
+            return replace(reply, answer=marked)
         return reply
 
     async def _start_job(self, event: JobStart) -> Reply:

@@ -2,21 +2,24 @@
 
 import datetime
 import json
+import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable
+from automation.events.json_members import read_members
+from automation.events.json_text import encode
 from automation.events.model import Invocation, ResponseEvent
 from automation.events.outcome_events import InvocationIds, build_response
+from automation.events.results import MIN_ERROR_STATUS, describe_error_status, unwrap_result
 from automation.functions.state import FunctionState
 from automation.invocations.gateway_errors import was_function_reached
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 """Maximum size of a response. It bounds the memory that concurrent invocations use."""
-MIN_ERROR_STATUS: Final = 400
-"""Lowest response status that indicates a failed invocation."""
+_ERROR_STATUS: Final = re.compile(rb'"statusCode": ?"?(?:[4-9]|\d\d)\d\d')
 _GATEWAY_ERRORS: Final = frozenset({502, 503})
 """Statuses that come from a gateway, the activator or queue-proxy, unless the response is an event."""
 _RETRYABLE_STATUSES: Final = frozenset({408, 425, 429})
@@ -88,6 +91,21 @@ def response_as_event(
         "retryable": status >= 500 or status in _RETRYABLE_STATUSES,
     }
     return response_event(invocation, name, status, {"error": error, "result": result}, now)
+
+
+def may_have_error_status(response: ResponseEvent) -> bool:
+    """Return whether `mark_error_status` is needed. That saves parsing an ordinary result."""
+    return response.status < MIN_ERROR_STATUS and _ERROR_STATUS.search(response.body) is not None
+
+
+def mark_error_status(response: ResponseEvent) -> ResponseEvent:
+    """Add an error to a response whose result has an error status. Its HTTP status causes no retry."""
+    result = response_json(response).get("result")
+    status = unwrap_result(result).get("statusCode") if isinstance(result, dict) else None
+    if not (message := describe_error_status(status)):
+        return response
+    error = {"code": "RUNTIME_ERROR", "message": message, "retryable": False}
+    return replace(response, body=bytes(encode({"error": error, **read_members(response.body)})))
 
 
 def withheld_error(invocation: Invocation, name: str, reason: str, now: datetime.datetime) -> ResponseEvent:

@@ -23,7 +23,7 @@ from automation.errors import (
     Saturated,
 )
 from automation.events.model import EventMeta, Reply, ResponseEvent
-from automation.invocations import responses
+from automation.events.results import MIN_ERROR_STATUS
 from automation.ports import ObjectStore
 from components import stages
 from kn_common.system import REAL, System
@@ -128,7 +128,7 @@ def find_keys(objects: ReadableBucket, tenant: str) -> list[str]:
 
 def _is_final(reply: Reply) -> bool:
     """Return whether a duplicate gets this reply. A run with an ID deduplicates its own event."""
-    return reply.answer.status < responses.MIN_ERROR_STATUS if reply.answer else "run_id" not in reply.fields
+    return reply.answer.status < MIN_ERROR_STATUS if reply.answer else "run_id" not in reply.fields
 
 
 def _deadline_marker(time: float) -> bytes:

@@ -16,11 +16,11 @@ from typing import Any, Final, NamedTuple
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.events.outcome_events import InvocationIds, build_failure, build_response, is_from_wrapper
+from automation.events.results import MIN_ERROR_STATUS
 from automation.functions.job_status import has_unreachable_pod, is_over, job_end
 from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster, cost_of, run_queue
-from automation.invocations.responses import MIN_ERROR_STATUS
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic.periodic_tasks import Isolated
@@ -147,7 +147,7 @@ class JobRunWatcher:
                 ids, {**error, "retryable": outcome.may_help}, outcome.at, will_replay=False, **context
             )
         else:
-            result = {"statusCode": 200, "body": json.loads(outcome.result or "null")}
+            result = {"statusCode": outcome.status_code, "body": json.loads(outcome.result or "null")}
             event = build_response(ids, 200, {**context, "result": result}, outcome.at)
         headers = dict(event.headers)
         try:
@@ -182,6 +182,7 @@ class AttemptOutcome(NamedTuple):
     code: str = ""
     result: str = ""
     """What the handler returned, as JSON."""
+    status_code: int = 200
     may_help: bool = False
     """Whether a retry may succeed."""
 
@@ -200,7 +201,8 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
                 return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
             result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
-            return AttemptOutcome(at, "", result=json.dumps(result["body"] if is_wrapped else result))
+            value, status = (result["body"], result.get("statusCode", 200)) if is_wrapped else (result, 200)
+            return AttemptOutcome(at, "", result=json.dumps(value), status_code=status)
         error = fields["error"] if isinstance(fields.get("error"), dict) else {}
         message = str(error.get("message") or f"the function returned {response['status']}")
         # The runtime does not know that it runs in a Job, where a different setting applies.

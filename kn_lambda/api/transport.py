@@ -121,7 +121,7 @@ class Transport:
         return self.request(
             "POST",
             "/events",
-            json.dumps(event).encode(),
+            json.dumps(event, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "backslashreplace"),
             headers={"Content-Type": CLOUDEVENT_MEDIA_TYPE},
             accept=accept,
             repeatable=event["type"] != SYNC_INVOKE_TYPE,

@@ -72,7 +72,8 @@ def invoke(args: Namespace, output: Output) -> int:
         raise CommandError(
             f"{name}: {error['code']}: {error['message']}",
             Exit.FAILED,
-            f"runs show {_short_run_id(name, cloud_event)}",
+            # A returned error status is not recorded as a failed run.
+            f"runs show {_short_run_id(name, cloud_event)}" if response.status >= 400 else f"logs {name}",
         )
     result = reply["result"].get("body")
     output.result(result, _format_result(result), [name])

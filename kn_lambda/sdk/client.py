@@ -33,6 +33,7 @@ from kn_lambda.sdk.errors import (
     Unavailable,
     translate_errors,
 )
+from kn_lambda.sdk.json_values import build_data_fields, encode_json
 
 _PRODUCTION: Final = "production"
 _WAIT_SECONDS: Final = 900.0
@@ -183,7 +184,11 @@ class Client:
         response = self._request("POST", function_path(_qualify_name(name, stage)), payload, repeatable=False)
         reply = response.json()
         if error := reply.get("error"):
-            raise InvocationFailed(error["message"], status=response.status, code=error["code"])
+            result = _to_plain(reply.get("result", {}))
+            status = result.get("statusCode", response.status)
+            raise InvocationFailed(
+                error["message"], status=status, code=error["code"], result=result.get("body")
+            )
         if "run_id" in reply:
             raise Pending(reply["message"], id=reply["run_id"])
         return _to_plain(reply["result"].get("body"))
@@ -210,7 +215,8 @@ class Client:
         if tenant is None and stage != _PRODUCTION:
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
         tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
-        event = build_event(type, data, id=id, thirdpartyid=tenant_id) | {"source": source}
+        event = build_event(type, None, id=id, thirdpartyid=tenant_id)
+        event |= {"source": source, **build_data_fields(data)}
         if allow_no_subscribers:
             event["allownosubscribers"] = True
         reply = self._request("POST", "/events", event, repeatable=False).json()
@@ -393,10 +399,7 @@ class Client:
         raise Pending(message, id=event_id)
 
     def _request(self, method: str, path: str, body: Any, *, repeatable: bool = True) -> Response:
-        try:
-            content = json.dumps(body, allow_nan=False).encode()
-        except (TypeError, ValueError) as error:
-            raise InvalidRequest(f"cannot send the data as JSON: {error}") from error
+        content = encode_json(body)
         headers = {"Content-Type": CLOUDEVENT_MEDIA_TYPE if path == "/events" else "application/json"}
         return self._transport.request(method, path, content, headers=headers, repeatable=repeatable)
 

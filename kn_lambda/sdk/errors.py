@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Iterator
+from typing import Any
 
 from kn_lambda.api.responses import ResponseError, describe_error, is_temporary
 from kn_lambda.errors import CommandError, Exit
@@ -44,7 +45,16 @@ class DeploymentFailed(ClientError):
 
 
 class InvocationFailed(ClientError):
-    """The function has failed or timed out. `code` is the error code of its response."""
+    """The function has failed or timed out. `code` is the error code of its response.
+
+    If the handler has returned an error status, that is `status`, and `result` is the body.
+    """
+
+    def __init__(
+        self, message: str, *, status: int | None = None, code: str = "", result: Any = None
+    ) -> None:
+        super().__init__(message, status=status, code=code)
+        self.result = result
 
 
 class Pending(ClientError):

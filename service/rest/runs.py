@@ -24,8 +24,9 @@ from automation.errors import InvalidEvent, PlatformError
 from automation.events import untrusted_json
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import Invocation
+from automation.events.results import MIN_ERROR_STATUS
 from automation.events.string_formats import Syntax
-from automation.invocations.responses import MIN_ERROR_STATUS, as_entry, response_json
+from automation.invocations.responses import as_entry, response_json
 from automation.jobs.job_runs import JobRuns
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import FunctionLogs

@@ -59,7 +59,12 @@ class EmittingWorld(World):
         super().__init__(folder, **settings)
 
     def restart(self):
-        config = OutboxConfig(kinds=self.kinds, environment="local", url_of=self.settings.url_of)
+        config = OutboxConfig(
+            kinds=self.kinds,
+            environment="local",
+            url_of=self.settings.url_of,
+            awaits_readiness=self.settings.has_defaults("v0.5"),
+        )
         sinks = [
             GuardedSink(listener, CircuitBreaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)
         ]

@@ -167,3 +167,12 @@ def test_no_cache_applies_to_one_build_and_its_retry():
     for function, ttl in ((first, "1s"), (retried, "1s"), (retried.after(code("v3")), "24h")):
         state = function.state
         assert f"--cache-ttl={ttl}" in executor_arguments(build_args(state, state.build, SETTINGS))
+
+
+def test_only_new_images_get_the_names_of_their_secrets(world):
+    secrets = tuple(SecretVariable(name=name, secret="own", key=name) for name in "BA")
+    world.roll_out()
+    built = replace(world.recorded.deployment, spec=Spec(configuration=Configuration(secrets=secrets)))
+
+    assert dict(function_args(STATE, built, SETTINGS).variables)["KNATIVE_LAMBDA_SECRETS"] == "A,B"
+    assert "KNATIVE_LAMBDA_SECRETS" not in dict(args(secrets=secrets).variables)
