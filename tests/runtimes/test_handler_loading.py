@@ -182,3 +182,16 @@ def test_typescript_runs_if_node_supports_it(load):
     runs = load("exports.handler = () => !!process.features.typescript", "")
     outcome = load({"app.ts": "export const handler = (): string => 'called';"}, "app.handler")
     assert ("called" if runs else "app.ts is TypeScript, which requires Node.js 22.18 or later") in outcome
+
+
+@only("nodejs")
+@pytest.mark.parametrize(
+    ("files", "location"),
+    [
+        ({"parser.mjs": "\nexport const handler = (;"}, "parser.mjs, line 2"),
+        (MODULE | {"parser.js": "import './a é/b.js';", "a é/b.js": "\n\nlet = = 1;"}, "a é/b.js, line 3"),
+        ({"parser.js": "require('./b');", "b.js": "\nlet = = 1;"}, "b.js, line 2"),
+    ],
+)
+def test_syntax_error_has_its_file_and_line(load, files, location):
+    assert f"({location})" in load(files, "")

@@ -16,7 +16,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const Module = require('node:module');
-const { pathToFileURL } = require('node:url');
+const { fileURLToPath, pathToFileURL } = require('node:url');
 const { usesCallback, withCallback } = require('./callbacks');
 const { hintForError } = require('./call_failures');
 const logs = require('./logs');
@@ -29,6 +29,8 @@ const MIDDLEWARE_SIGNATURE = /^[^(]*\(\s*req(?:uest)?\s*,\s*res(?:ponse)?\s*,/; 
 const EXTENSIONS = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
 const SOURCE = /(?<!\.d)\.[mc]?[jt]s$/;
 const MISSING_PROJECT_FILE = /Cannot find (?:module|package) '(?:\.{0,2}|[@~])\//; // by its path, or an alias of TypeScript's `paths`
+const SYNTAX_ERROR_HEADER = /^((?:file:)?\/.*\.[mc]?[jt]s):([0-9]+)$/m;
+const PARSE_MILLISECONDS = 10_000;
 const SIGNATURE_HINT = 'export `function handler(event)` or `function handler(event, context)` (async is supported)';
 
 /** No handler was found. The message says what was expected, what exists and how to fix it. */
@@ -209,11 +211,25 @@ function importProblem(error, file) {
 /** Return the file and line of an error, in the TypeScript source if there is one. */
 function errorLocation(error, file) {
   const stack = String(error?.stack ?? '');
+  if (error instanceof SyntaxError) {
+    const [, source, line] = SYNTAX_ERROR_HEADER.exec(stack) ?? SYNTAX_ERROR_HEADER.exec(parseModules(file)) ?? [];
+    if (source) return ` (${path.relative(path.dirname(file), source.startsWith('file:') ? fileURLToPath(source) : source)}, line ${line})`;
+  }
   for (const candidate of [file, file.replace(/js$/, 'ts')]) {
     const line = stack.includes(`${candidate}:`) && /^[0-9]+/.exec(stack.split(`${candidate}:`)[1]);
     if (line) return ` (${path.basename(candidate)}, line ${line})`;
   }
   return '';
+}
+
+/**
+ * Return what Node.js prints when it parses a module and its imports. It reveals the position of an ES module's syntax
+ * error only if that is uncaught. The second import cannot be linked, so none of the function's code runs.
+ */
+function parseModules(file) {
+  const script = `import ${JSON.stringify(pathToFileURL(file).href)}; import { missing } from 'data:text/javascript,';`;
+  const options = { encoding: 'utf8', env: { ...process.env, NODE_OPTIONS: '' }, timeout: PARSE_MILLISECONDS };
+  return require('node:child_process').spawnSync(process.execPath, ['--input-type=module', '--eval', script], options).stderr ?? '';
 }
 
 function findFunction(module, exported, wanted) {
