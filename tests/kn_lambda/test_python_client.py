@@ -8,7 +8,7 @@ import tarfile
 
 import pytest
 
-from kn_lambda import AccessDenied, Client, InvalidRequest, NotFound, Pending, Unavailable
+from kn_lambda import AccessDenied, Client, DeploymentFailed, InvalidRequest, NotFound, Pending, Unavailable
 from kn_lambda.sdk import archives
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.tinyserver import Response, TinyServer
@@ -109,6 +109,10 @@ def test_invalid_argument_sends_nothing(plane, tmp_path):
         lambda: client.publish("order.paid", tenant=""),
         lambda: client.publish("io.knative.lambda.command.service.delete", tenant="acme"),
         lambda: client.get_usage(""),
+        lambda: client.set_tenant(42),
+        lambda: client.list_secrets(42),
+        lambda: client.deploy(NAME, io.StringIO("text")),
+        lambda: client.deploy(NAME, {"package.json": {}}),
         lambda: client.delete_tenant("acme/secrets/KEY"),
         lambda: Client("lambda.example", TOKEN),
         lambda: Client(plane.url, f"Bearer {TOKEN}"),
@@ -129,6 +133,47 @@ def test_folder_is_packed_without_ignored_files_or_the_targets_of_links(tmp_path
     with tarfile.open(fileobj=io.BytesIO(archives.pack(folder))) as archive:
         assert archive.getnames() == ["app.py", "dist/a.js", "lib/b.py", "link"]
         assert archive.getmember("link").issym()
+
+
+def test_open_file_is_an_archive():
+    assert archives.pack(io.BytesIO(b"PK")) == b"PK"
+
+
+def test_failed_deployment_names_the_ignored_files(plane, tmp_path):
+    write_files(tmp_path, "package.json dist/index.js .env")
+    (tmp_path / ".gitignore").write_text("dist/", "utf-16")
+    plane.answers = [Response(200, {"bucket": "b", "key": "k"}), Response(400, {"error": "no handler"})]
+
+    with pytest.raises(DeploymentFailed, match=r"no handler\n  excluded: dist/ \("):
+        plane.client.deploy(NAME, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("body", "kind"),
+    [
+        ({"error": "no route exists at this path", "error_type": "not_found"}, InvalidRequest),
+        ({}, Unavailable),
+    ],
+)
+def test_missing_route_is_not_a_missing_tenant(plane, body, kind):
+    plane.answers = [Response(404, body)]
+
+    with pytest.raises(kind):
+        plane.client.delete_tenant("acme")
+
+
+def test_list_of_functions_has_all_pages_of_one_stage_or_fails(plane):
+    first, staged, last = ({"third_party_id": tenant} for tenant in ("acme", "acme..test", "shop"))
+    plane.answers = [
+        Response(200, {"functions": [first, staged], "continue": "next"}),
+        Response(200, {"functions": [last], "continue": None}),
+        Response(200, {"functions": [], "continue": None, "unreadable": [NAME]}),
+    ]
+
+    assert plane.client.list_functions() == [first, last]
+    assert plane.requests[1].query["continue"] == "next"
+    with pytest.raises(Unavailable, match=NAME):
+        plane.client.list_functions("acme")
 
 
 def test_program_can_have_modules_with_the_names_of_the_platforms_packages(tmp_path):
