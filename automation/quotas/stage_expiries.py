@@ -6,6 +6,7 @@ Concurrent writers therefore never leave a stage without an expiry. If several r
 """
 
 import datetime
+import re
 from dataclasses import dataclass
 from typing import Final
 
@@ -15,6 +16,7 @@ from components import naming, stages
 from kn_common.system import System
 
 TENANT_KEYS: Final = (TenantKeys(naming.TEMPORARY_STAGES),)
+_KEY: Final = re.compile(rf"{naming.TEMPORARY_STAGES}([^/]+)/([0-9]{{1,11}})/[^/]+")
 
 
 @dataclass(frozen=True)
@@ -57,8 +59,9 @@ def read_expiries(objects: Bucket, scope: str = "") -> dict[str, Expiry]:
     """Like `Expiries.read_all`, for any bucket, such as that of a backup."""
     expiries: dict[str, Expiry] = {}
     for key in objects.keys(naming.TEMPORARY_STAGES + scope.removesuffix(stages.WILDCARD)):
-        _, tenant_id, seconds, _ = key.split("/")
-        if stages.includes(scope, tenant_id):
+        # Other programs may write to the bucket, if only the markers of folders.
+        if (match := _KEY.fullmatch(key)) and stages.includes(scope, match[1]):
+            tenant_id, seconds = match.groups()
             at = datetime.datetime.fromtimestamp(int(seconds), datetime.UTC)
             other = expiries.get(tenant_id, Expiry(at, ()))
             expiries[tenant_id] = Expiry(max(at, other.at), (*other.keys, key))
