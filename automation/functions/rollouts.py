@@ -222,6 +222,20 @@ def roll_out(
     return transition.commit(state, reply(state).with_notes([_NO_CANARY_NOTE] if skips_steps else []))
 
 
+def list_canary_notes(after: FunctionState) -> list[str]:
+    """Return a note if a change leads to a canary. `after` is the state after the change's build."""
+    rollout = after.rollout
+    if not (rollout and rollout.canary_steps):
+        return []
+    seconds = rollout.policy.pause_seconds
+    end = (
+        f"and advances every {seconds} s"
+        if seconds
+        else f"until you run `kn-lambda promote {after.function}`"
+    )
+    return [f"the revision is a canary: it gets {rollout.canary_steps[0]}% of traffic {end}"]
+
+
 def _restricts_access(state: FunctionState) -> bool:
     """Whether the newest revision rejects callers that the stable one admits."""
     if state.deployment is None or state.rollout is None:

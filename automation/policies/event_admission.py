@@ -66,6 +66,11 @@ def admit_to_stage(event: FunctionEvent, deps: Dependencies) -> Iterator[tuple[F
     if event.meta.sender and event.meta.sender.temporary_only:
         _check_limited_token(event, deps)
     notes = admission.list_notes(event, deps.settings) if isinstance(event, FunctionDeploy) else []
+    if isinstance(event, BuildRequest | FunctionRollback) and deps.tenants.is_suspended(event.function):
+        notes.append(
+            "the function is paused, so it gets no traffic and its rollout does not advance; "
+            f"run `kn-lambda resume {event.function}`"
+        )
     if not (event.function.stage and isinstance(event, BuildRequest | FunctionRollback)):
         yield event, notes
         return

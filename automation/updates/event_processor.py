@@ -44,7 +44,7 @@ from automation.functions import (
     rollouts,
     state_machine,
 )
-from automation.functions.build_forecast import with_build_completed
+from automation.functions.build_forecast import after_build, with_build_completed
 from automation.functions.commands import (
     ApplyStack,
     Command,
@@ -144,6 +144,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Coll
             )
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
+            notes += rollouts.list_canary_notes(after_build(decision.state, request, now))
         usage = cleanup.enter_context(deps.policies.reserve_quota(before, decision.state, event))
         if context and (request.promotion or _starts_new_build(before, decision)):
             cleanup.enter_context(deps.policies.reserve_storage(before, context, event))

@@ -133,6 +133,11 @@ def report(name: str, function: FunctionJson, output: Output, seconds: float, sa
     from automation.functions.conditions import ADDRESS_REASONS
     from automation.functions.texts import describe_rollout_traffic
 
+    if function.get("suspended"):
+        output.info(
+            f"revision {function['revision']} of {name} is ready, but gets no traffic until it is resumed"
+        )
+        return
     output.info(
         f"revision {function['revision']} of {name} is ready: it "
         f"{describe_rollout_traffic(function['rollout'])} ({seconds:.1f} s)"

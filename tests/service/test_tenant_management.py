@@ -227,6 +227,25 @@ async def test_pause_holds_events_and_resuming_restores_the_objects(world):
     assert sorted(event["type"] for event in world.starts.sent) == [f"{TYPE_PREFIX}invoke.async", START_EVENT]
 
 
+async def test_deployment_mentions_a_pause_and_a_canary(world):
+    assert "notes" not in (await world.request_deployment("acme/first", rollout={"steps": [10]})).json()
+    await world.create("acme/app")
+    world.ready()
+    await world.api.put("/functions/acme/app/pause")
+    source = {"type": "inline", "inline": {"code": "def handler(e): return 2"}}
+    response = await world.request_deployment("acme/app", source=source, rollout={"steps": [10]})
+    canary, pause = response.json()["notes"]
+    assert "10% of traffic until you run `kn-lambda promote acme/app`" in canary
+    assert "kn-lambda resume acme/app" in pause
+
+
+@cases(("",), ("notes.txt",), ("acme..pr/",), ("acme..pr/soon/1",), (f"acme..pr/{10**20}/1",))
+async def test_foreign_object_is_no_expiry_of_a_stage(name, world):
+    expiry = world.parts.stage_expiries.add("acme..pr", world.clock())
+    world.objects.put(naming.TEMPORARY_STAGES + name, b"", "text/plain")
+    assert world.parts.stage_expiries.read_all() == {"acme..pr": expiry}
+
+
 async def test_event_above_the_limit_becomes_a_dead_letter(make, other_program, monkeypatch):
     monkeypatch.setattr("automation.tenants.held_events.DAILY_BYTES", 1)
     other_program.handler = lambda request: Response(202)
