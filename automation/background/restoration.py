@@ -155,7 +155,7 @@ def _plan_revision(
         )
         return Restoration(action=Action.IMPOSSIBLE, why=why)
     if problem is None:
-        return Restoration(action=Action.NONE)
+        return Restoration(action=Action.NONE, why="its tenant is suspended" if state.is_stopped else "")
     is_final = problem.reason is Reason.REVISION_FAILED or (
         problem.reason is Reason.UNDELIVERED and surviving.is_cut_off
     )

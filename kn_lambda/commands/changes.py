@@ -12,6 +12,7 @@ from automation.api_types.rollouts import ReplayTestJson
 from automation.functions.texts import display_term, next_traffic_percent
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
+from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.responses import error_from_response
 from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.deployments import dry_runs, rollout
@@ -215,7 +216,15 @@ def delete(args: Namespace, output: Output) -> int:
         if not args.plan:
             confirm_deletion(service, names, args, output)
         for name in names:
-            reply = send_change(service, "service.delete", {}, args, name)
+            try:
+                reply = send_change(service, "service.delete", {}, args, name)
+            except CommandError as error:
+                if len(names) == 1:
+                    raise
+                raise_if_fatal(error)
+                output.error(error, name)
+                exit_status = max(exit_status, error.status)
+                continue
             if len(names) > 1:
                 output.info(output.colorize("bold", name))
             exit_status = max(exit_status, print_reply(reply, output, [name], service))

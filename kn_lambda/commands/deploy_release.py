@@ -25,6 +25,7 @@ from automation.functions.status import deployment_outcome
 from automation.functions.texts import describe_rollout_traffic
 from components import stages
 from kn_lambda.api.client import Service
+from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands import deploy
 from kn_lambda.commands.deploy_members import UndeclaredMembers, claim_function
@@ -35,7 +36,7 @@ from kn_lambda.deployments import parallel
 from kn_lambda.deployments.plans import find_effect, list_undone_upgrades, notes_of, print_reply, show_plan
 from kn_lambda.deployments.progress import Progress
 from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
-from kn_lambda.errors import CommandError, Exit, UnreachableError
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import git
 from kn_lambda.project.gitignore import remedy_for_missing
 from kn_lambda.terminal.function_labels import add_stage_column
@@ -376,12 +377,11 @@ class Release:
 
     @contextlib.contextmanager
     def _isolate_errors(self, member: Member) -> Iterator[None]:
-        """Keep an error from affecting other functions, unless the control plane is unreachable."""
+        """Keep an error from affecting other functions, unless it is fatal."""
         try:
             yield
-        except UnreachableError:
-            raise
         except CommandError as error:
+            raise_if_fatal(error)
             member.result, member.exit = _UNFINISHED.get(error.status, _FAILED), error.status
             self._errors[_IGNORED_LINES.sub("", error.message), error.hint].append(member)
 

@@ -159,10 +159,8 @@ def _run_plans(service: Service, plans: list[Plan], output: Output) -> list[Plan
         for number, plan in enumerate(restoration.run_plans(service, pending), 1):
             is_running = plan["action"] == "none"
             unrestored += [] if is_running else [plan]
-            status = (
-                f"{'is running' if is_running else 'was not restored'} ({time.monotonic() - started_at:.1f} "
-                f"s)"
-            )
+            result = f"is restored, but {sanitize(plan['why'])}" if plan["why"] else "is running"
+            status = f"{result if is_running else 'was not restored'} ({time.monotonic() - started_at:.1f} s)"
             output.info(f"  {number} of {len(pending)}  {sanitize(name_of(plan))} {status}")
     except KeyboardInterrupt:
         raise KeyboardInterrupt(

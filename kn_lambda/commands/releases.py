@@ -8,12 +8,13 @@ from automation.api_types.plans import ReplyJson
 from automation.api_types.releases import ReleaseChangeJson, ReleaseJson, ReleaseListJson
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
+from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.commands import changes
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import other_user_flag, send_change
 from kn_lambda.deployments.progress import Progress
-from kn_lambda.errors import CommandError, Exit, UnreachableError
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, require_tenant
 from kn_lambda.terminal.flags import LATEST_RELEASE
 from kn_lambda.terminal.function_labels import describe_target
@@ -250,8 +251,7 @@ class _ReleaseRollback:
         return self._service.get_function(name)["phase"] == "updating"
 
     def _fail(self, name: str, error: CommandError) -> None:
-        if isinstance(error, UnreachableError):
-            raise error
+        raise_if_fatal(error)
         self._results[name] = "not ready yet" if error.status == Exit.LATE else "failed"
         if error.status != Exit.LATE:
             self._waiting.discard(name)

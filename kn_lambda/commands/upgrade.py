@@ -4,10 +4,12 @@ The control plane decides whether a function may be upgraded, and takes each upg
 rollout. This command only paces them and reports, so an interrupted run loses nothing.
 """
 
+import contextlib
 import time
 import uuid
 from argparse import Namespace
 from collections import Counter, deque
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -16,12 +18,13 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.api_types.rollouts import ReplayTestJson
-from automation.errors import ReplayTestUnavailable
+from automation.errors import ReplayTestUnavailable, Suspended, TenantDeleted
 from automation.functions.texts import describe_unreadable
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, split_runtime, version_key
 from components import naming
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
+from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.responses import Response
 from kn_lambda.api.sbom import PackageQuery, fetch_sbom
 from kn_lambda.api.targets import announce_targets
@@ -48,11 +51,12 @@ _SECONDS_PER_FUNCTION: Final = 0.1
 """Limits the rate of requests if many upgrades run in parallel."""
 _REJECTIONS: Final = (
     HTTPStatus.BAD_REQUEST,
+    HTTPStatus.FORBIDDEN,
     HTTPStatus.PRECONDITION_FAILED,
     HTTPStatus.UNPROCESSABLE_ENTITY,
     HTTPStatus.INTERNAL_SERVER_ERROR,
 )
-"""Statuses that may concern only one function, and must not keep the others from being upgraded."""
+"""Statuses whose response says whether a function is skipped or has failed."""
 _UNSUPPORTED_FIELDS: Final = ("spec.source.type", "spec.runtime.")
 """The problems of an event that a control plane would have with every function."""
 _UNFINISHED: Final = (State.IN_PROGRESS, State.PENDING)
@@ -105,6 +109,10 @@ def _validate_flags(args: Namespace) -> None:
     rollout.deadline(args.timeout)
 
 
+class _UnsupportedUpgrade(CommandError):
+    """The control plane rejects the command's own arguments."""
+
+
 class _FleetUpgrade:
     """One run of the command. Methods raise CommandError."""
 
@@ -114,14 +122,18 @@ class _FleetUpgrade:
         self._failures_in_a_row = 0
         self._is_stopped = False
         self._is_incomplete = False
+        self._error_status = Exit.DONE
 
     def run(self) -> int:
         """Plan all functions, ask once, and upgrade them. Return the exit status."""
         args = self._args
-        self._members = [self._plan(name) for name in self._select_names()]
+        for name in self._select_names():
+            with self._isolate_errors(name):
+                self._members.append(member := _Member(name, self._service.get_function(name)))
+                self._plan(member)
         if args.plan:
             self._report()
-            return Exit.DONE
+            return self._error_status
         if planned := self._select(State.PLANNED):
             if not args.names:
                 announce_targets(self._service, args, [member.name for member in planned])
@@ -137,7 +149,22 @@ class _FleetUpgrade:
         finally:
             self._report()
         statuses = (status for state, status in _EXIT_STATUSES.items() if self._select(state))
-        return Exit.FAILED if self._is_stopped or self._is_incomplete else next(statuses, Exit.DONE)
+        status = Exit.FAILED if self._is_stopped or self._is_incomplete else next(statuses, Exit.DONE)
+        return self._error_status or status
+
+    @contextlib.contextmanager
+    def _isolate_errors(self, name: str) -> Iterator[None]:
+        """Make an error the result of one function, unless it is fatal."""
+        try:
+            yield
+        except _UnsupportedUpgrade:
+            raise
+        except CommandError as error:
+            raise_if_fatal(error)
+            self._error_status = self._error_status or error.status
+            self._output.error(error, sanitize(name))
+            for member in (member for member in self._members if member.name == name):
+                member.outcome = Outcome(State.FAILED, error.message)
 
     def _note_unreadable(self, name: str) -> None:
         self._output.warn(describe_unreadable([name]))
@@ -159,16 +186,14 @@ class _FleetUpgrade:
             )
         ]
 
-    def _plan(self, name: str) -> _Member:
-        args, member = self._args, _Member(name, self._service.get_function(name))
-        earlier = find_outcome(member.function, args.to)
+    def _plan(self, member: _Member) -> None:
+        earlier = find_outcome(member.function, self._args.to)
         if earlier and not self._is_repeated(member, earlier):
             self._conclude(member, earlier)
         elif outcome := self._find_reason_to_leave(member):
             member.outcome = outcome
         else:
             member.outcome = self._send(member, dry_run=True)
-        return member
 
     def _is_repeated(self, member: _Member, earlier: Outcome) -> bool:
         """Whether a new attempt follows an earlier one. Otherwise a run could never get past failures."""
@@ -204,12 +229,14 @@ class _FleetUpgrade:
         while active or (waiting and not self._is_stopped):
             if waiting and len(active) < args.parallel and not self._is_stopped:
                 active.append(member := waiting.popleft())
-                member.outcome = self._send(member, dry_run=False)
+                with self._isolate_errors(member.name):
+                    member.outcome = self._send(member, dry_run=False)
                 member.deadline = rollout.deadline(args.timeout)
             else:
                 time.sleep(max(_POLL_SECONDS, _SECONDS_PER_FUNCTION * len(active)))
                 for member in active:
-                    self._refresh(member)
+                    with self._isolate_errors(member.name):
+                        self._refresh(member)
             active = [member for member in active if not self._has_ended(member)]
             self._is_stopped |= bool(waiting) and self._failures_in_a_row >= args.max_failures
 
@@ -258,6 +285,10 @@ class _FleetUpgrade:
         if response.status == HTTPStatus.INTERNAL_SERVER_ERROR:
             return Outcome(State.FAILED, self._service.response_error(response, "/events").message)
         if any(text.startswith(_UNSUPPORTED_FIELDS) for text in response.field("details") or ()):
+            error = self._service.response_error(response, "/events")
+            raise _UnsupportedUpgrade(error.message, error.status, error.hint)
+        is_suspended = response.field("error_type") in (Suspended.error_type, TenantDeleted.error_type)
+        if response.status == HTTPStatus.FORBIDDEN and not is_suspended:
             raise self._service.response_error(response, "/events")
         if response.field("error_type") != ReplayTestUnavailable.error_type:
             return Outcome(State.SKIPPED, _describe_rejection(response))

@@ -14,6 +14,7 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionSummaryJson
 from automation.functions.texts import describe_unreadable
 from kn_lambda.api.client import Service
+from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.responses import error_from_response
 from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError
@@ -62,8 +63,21 @@ def load_plans(service: Service, notify: Callable[[str], None] = lambda text: No
 
 def plan_unreadable(name: str) -> Plan:
     """Return the plan of a function whose record cannot be read."""
+    return _plan_impossible(name, describe_unreadable([name]))
+
+
+def _plan_impossible(name: str, why: str) -> Plan:
     details = {"revision": None, "build_seconds": None, "has_image": None, "secrets": list[Any]()}
-    return {**ids_of(name), **details, "action": "impossible", "why": describe_unreadable([name])}
+    return {**ids_of(name), **details, "action": "impossible", "why": why}
+
+
+def _run_isolated(step: Callable[[Plan], Plan], plan: Plan) -> Plan:
+    """Return a function's next plan. An error becomes its result, unless it is fatal."""
+    try:
+        return step(plan)
+    except CommandError as error:
+        raise_if_fatal(error)
+        return {**plan, "action": "impossible", "why": error.message}
 
 
 def _read_plan(service: Service, name: str) -> Plan | None:
@@ -71,7 +85,11 @@ def _read_plan(service: Service, name: str) -> Plan | None:
 
     For example, a function has nothing to restore before its first approval.
     """
-    response = service.request("GET", _path(name), accept=(404,))
+    try:
+        response = service.request("GET", _path(name), accept=(404,))
+    except CommandError as error:
+        raise_if_fatal(error)
+        return _plan_impossible(name, error.message)
     if response.status != 404:
         return response.json()
     # If the route itself is unknown, a plain request raises the error that names both versions.
@@ -117,11 +135,11 @@ def reapply_running(service: Service, plans: Iterable[Plan]) -> list[Plan]:
         path = _path(name_of(plan))
         response = service.request("POST", path, query={"renew": "true"}, accept=(409, 500))
         if response.status >= 400:
-            return {**plan, "action": "impossible", "why": error_from_response(response, path).message}
+            raise error_from_response(response, path)
         return service.get(path)
 
     with ThreadPoolExecutor(_MAX_WORKERS) as pool:
-        return sorted(pool.map(reapply, plans), key=restore_order)
+        return sorted(pool.map(partial(_run_isolated, reapply), plans), key=restore_order)
 
 
 def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
@@ -141,11 +159,7 @@ def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
             if response.status in _RETRYABLE_STATUSES:
                 attempts[name, action] += 1
                 if attempts[name, action] == _MAX_ATTEMPTS:
-                    return {
-                        **plan,
-                        "action": "impossible",
-                        "why": error_from_response(response, _path(name)).message,
-                    }
+                    raise error_from_response(response, _path(name))
             elif response.status != _BUILD_QUEUE_FULL:  # A failed build is not retried.
                 attempts[name, action] += 1 if action == "heal" else _MAX_ATTEMPTS
         return service.get(_path(name))
@@ -153,7 +167,7 @@ def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
     with ThreadPoolExecutor(_MAX_WORKERS) as pool:
         try:
             while pending:
-                for updated in pool.map(step, list(pending.values())):
+                for updated in pool.map(partial(_run_isolated, step), list(pending.values())):
                     name, action = name_of(updated), updated["action"]
                     pending[name] = updated
                     if action != "wait" and (

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation.errors import InvalidEvent
+from automation.errors import InvalidEvent, SourceDenied, Suspended
 from automation.events.model import BuildComplete, BuildFailed, BuildStart, FunctionDeploy, FunctionId
 from automation.functions.inputs import ReplayTestEnded, RolloutObserved
 from automation.functions.replay_verdicts import Group, Verdict
@@ -123,6 +123,23 @@ async def test_upgrade_rolls_out_what_responds_as_before_and_a_second_run_builds
     world.verdicts.clear()
     assert results(await world.upgrade(f"--to {NEW} --retry")) == {"one": "upgraded", "two": "upgraded"}
     assert world.state("acme/one") == one
+
+
+@pytest.mark.parametrize(
+    ("error", "result", "status"),
+    [(Suspended, "skipped", Exit.DONE), (SourceDenied, "failed", Exit.UNREACHABLE)],
+)
+async def test_rejection_is_the_result_of_one_function(error, result, status, world, monkeypatch):
+    def check_spec(event, settings):
+        if event.function == ONE:
+            raise error("not this one")
+        return event
+
+    await world.deploy_old()
+    monkeypatch.setattr("automation.policies.event_admission.check_spec", check_spec)
+    assert results(await world.upgrade(status=status)) == {"one": result, "two": "upgraded"}
+    await world.kn("delete one two --yes", Exit.UNREACHABLE)
+    assert world.state("acme/two").is_gone
 
 
 @pytest.mark.parametrize("is_from_flag", [True, False])
