@@ -72,6 +72,7 @@ _INVALID_CHARACTERS: Final = re.compile(r"[^a-z0-9]+")
 CONTEXTS: Final = "build-context/"
 BUILDS: Final = "builds/"
 LOGS: Final = "logs/"
+HELD_EVENTS: Final = "runs/held/"
 EXPIRING: Final = (CONTEXTS, BUILDS, "runs/", LOGS)
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
 

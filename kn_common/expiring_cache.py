@@ -43,6 +43,11 @@ class ExpiringCache(Generic[Key, Value]):
             self._entries.move_to_end(key)
         return value
 
+    def discard(self, key: Key) -> None:
+        """Remove a value, if there is one."""
+        with self._lock:
+            self._entries.pop(key, None)
+
     def clear(self) -> None:
         """Remove all values."""
         with self._lock:

@@ -66,7 +66,12 @@ class DeadLetterCounts:
             for tenant, counts in self._by_tenant.items()
             if any(usage.is_above_share(tenant) for usage in self._shares.usage.values())
         }
-        return {"functions": self._counts, "above_share": above_share, "discards": self._shares.is_enforced}
+        return {
+            "functions": self._counts,
+            "above_share": above_share,
+            "discards": self._shares.is_enforced,
+            "ample_room": self._shares.usage[DeadLetterQueue.WAITING].has_ample_room,
+        }
 
     async def _count_if_changed(self) -> None:
         with contextlib.suppress(PlatformError):  # Readiness reports an unavailable store.

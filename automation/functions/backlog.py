@@ -10,6 +10,8 @@ from automation.functions.conditions import Condition, Level, Reason, Remedy
 
 LARGE_EVENTS: Final = 100
 """A larger backlog is reported, as by the alerts."""
+MAX_PURGED_HELD: Final = 3000
+"""How many held events one purge deletes. Each takes a request."""
 _OLD_SECONDS: Final = 60
 
 
@@ -23,7 +25,7 @@ class Backlog:
     full: bool = False
     """Whether senders get 429."""
     error: str | None = None
-    """Why the size is unknown."""
+    """Why the size is unknown, or only a lower bound."""
 
     @classmethod
     def from_json(cls, document: BacklogJson) -> Self:
@@ -54,10 +56,11 @@ class Backlog:
             if self.age_seconds is None
             else f"oldest {time_texts.format_seconds(self.age_seconds)}"
         )
-        return f"{texts.pluralize(self.events, 'event')}, {age}" + (", full" if self.full else "")
+        size = ("at least " if self.error else "") + texts.pluralize(self.events, "event")
+        return f"{size}, {age}" + (", full" if self.full else "")
 
 
-def backlog_conditions(name: str, backlog: Backlog | None) -> Iterator[Condition]:
+def backlog_conditions(name: str, backlog: Backlog | None, *, is_held: bool = False) -> Iterator[Condition]:
     """Yield a condition if a function's backlog is large, old or full."""
     if not (backlog and backlog.events):
         return
@@ -67,6 +70,8 @@ def backlog_conditions(name: str, backlog: Backlog | None) -> Iterator[Condition
             level=Level.WAITS,
             title="The backlog is full, so senders get 429" if backlog.full else "Events are waiting",
             cause=str(backlog).removesuffix(", full"),
-            note="If invocations succeed, raise maxReplicas or containerConcurrency in spec.scaling.",
+            note=""
+            if is_held
+            else "If invocations succeed, raise maxReplicas or containerConcurrency in spec.scaling.",
             remedies=(Remedy(label="Purge the backlog", command=f"backlog purge {name}"),),
         )

@@ -22,6 +22,8 @@ class DeadLetterReport:
     """The same including overflow, for each tenant that is above its share of the queue."""
     discards: bool = False
     """Whether the further dead letters of these tenants are discarded."""
+    has_ample_room: bool = False
+    """Whether the queue is known to be less than half full."""
 
     def is_filling_queue(self, name: str) -> bool:
         """Return whether a function has a part in taking its tenant above its share."""

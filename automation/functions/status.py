@@ -120,7 +120,9 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         dead_letter_conditions(function_name(description), observed.dead_letters),
         _risk_conditions(description),
         _progress_conditions(description),
-        backlog_conditions(function_name(description), observed.backlog),
+        backlog_conditions(
+            function_name(description), observed.backlog, is_held=description.get("suspended", False)
+        ),
     )
     conditions = [condition for group in groups for condition in group]
     if problem := description.get("address_problem"):
@@ -543,7 +545,7 @@ def _decision_conditions(description: FunctionJson, observed: Observed) -> Itera
             title="The function is stopped, because its tenant is suspended"
             if description.get("stopped")
             else "The function is paused, or its tenant is suspended",
-            note="Its events are held until an operator resumes it.",
+            note="Its events are held until an operator resumes it, or until they expire.",
             remedies=(Remedy(label="View the tenant", command="tenants", page="tenants"),),
         )
     if pending_approval:

@@ -109,8 +109,10 @@ class ObjectExpiry:
                 if holds.include(key):
                     if modified < now - self._retention / 2:
                         self._objects.renew(key)
-                elif deletes and modified < cutoff and key not in holds.undecided:
-                    count += self._objects.delete_if_older(key, cutoff)
+                elif deletes and key not in holds.undecided:
+                    # A held event is deleted when it gets its outcome, which an outage may have delayed.
+                    limit = cutoff - self._retention if key.startswith(naming.HELD_EVENTS) else cutoff
+                    count += modified < limit and self._objects.delete_if_older(key, limit)
         for key, modified in takewhile(lambda _: not should_stop(), copies.items()):
             if modified < cutoff and not holds.include_build(key) and key not in holds.undecided:
                 count += self._objects.delete_if_older(key, cutoff)

@@ -2,7 +2,7 @@
 
 from argparse import Namespace
 
-from automation.functions.backlog import Backlog
+from automation.functions.backlog import MAX_PURGED_HELD, Backlog
 from automation.functions.texts import pluralize
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import function_path
@@ -24,7 +24,12 @@ def purge(args: Namespace, output: Output) -> None:
             print_dry_run(output, f"{subject} would be deleted", name, backlog=backlog)
             return
         confirm(f"permanently delete {subject}", args, output)
-        result = service.request("DELETE", function_path(name, "backlog")).json()
+        path = function_path(name, "backlog")
+        result = last = service.request("DELETE", path).json()
+        while not last["complete"] and last["purged"] - last["overflow"] >= MAX_PURGED_HELD:
+            output.info(f"  {result['purged']:,} deleted …")
+            last = service.request("DELETE", path).json()
+            result = last | {key: result[key] + last[key] for key in ("purged", "overflow")}
     overflow = f", {result['overflow']:,} of them from the dead-letter queue" if result["overflow"] else ""
     output.result(result, f"{pluralize(result['purged'], 'event')} deleted{overflow}", [name])
     if not result["complete"]:

@@ -41,7 +41,10 @@ class HttpFunctionQueues:
         counts = self._request("GET", "/dlq/counts", b"")
         # The service of an earlier release knows no shares.
         return DeadLetterReport(
-            counts["functions"], counts.get("above_share", {}), counts.get("discards", False)
+            counts["functions"],
+            counts.get("above_share", {}),
+            counts.get("discards", False),
+            counts.get("ample_room", False),
         )
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
