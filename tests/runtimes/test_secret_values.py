@@ -32,7 +32,7 @@ exports.handler = (event) => {
 GO = """
 package parser
 
-func Handler(event map[string]string) (any, error) {
+func Handler(event map[string]string) (map[string]string, error) {
 	if event["error"] != "" {
 		panic(event["error"])
 	}
