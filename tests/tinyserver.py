@@ -41,7 +41,7 @@ def _parse_body(raw: bytes) -> Any:
     try:
         return json.loads(raw) if raw else None
     except ValueError:
-        return raw.decode()
+        return raw.decode(errors="replace")
 
 
 def status(code: int, reason: str, message: str, **details: Any) -> Response:

@@ -19,8 +19,9 @@ from automation.builds.language_selection import (
 )
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
-from automation.functions import upgrades
+from automation.functions import setting_layers, upgrades
 from automation.functions.inputs import CodeRequest, PreparedBuild
+from automation.functions.spec import EMPTY_SPEC
 from automation.functions.state import Build, Deployment
 from automation.ports import NULL_REGISTRY, ImageRegistry, ObjectLocation, SourceStore, free_tag
 from automation.settings import AutomationSettings
@@ -28,7 +29,7 @@ from automation.source import (
     archives,
     aws_lambda_code,
     build_context,
-    existing_functions,
+    handler_selection,
     handler_signatures,
     languages,
     legacy_events,
@@ -36,14 +37,15 @@ from automation.source import (
     protocols,
     proxy_builds,
     python_dependencies,
+    upload_notes,
     web_builds,
 )
 from automation.source.code import Code, in_memory
 from automation.source.entry_points import DETECTION_VERSION, AmbiguousEntryPoint, UnknownLanguage
-from automation.source.existing_functions import Detection
+from automation.source.handler_selection import Selection
 from automation.source.image_layers import COMPILED_HASH_PREFIX
 from automation.source.languages import GO, LANGUAGES, PYTHON, DetectedHandler
-from automation.source.limits import SourceLimits, invalid_source_error, problems
+from automation.source.limits import invalid_source_error, problems
 from automation.source.manifest_files import InvalidManifest
 from automation.source.protocols import Proxy
 from automation.source.start_commands import apply_command
@@ -81,8 +83,8 @@ def prepare(
     """Read the code and create its build context without storing anything. Raises PlatformError."""
     event, limits = request.event, settings.source_limits
     with open_code(request, store, settings) as (source, all_files), contextlib.ExitStack() as cleanup:
-        all_files, (detected, is_kept) = _detect(all_files, request, limits)
-        folder = monorepos.function_folder(all_files)
+        all_files, selection = _detect(all_files, request, settings)
+        detected, folder = selection.handler, monorepos.function_folder(all_files)
         code = monorepos.files_under(all_files, folder)
         _reject_empty_handler(code, detected, source)
         notes, reads_envelope, is_aws_lambda, reads_format_1 = [], False, False, False
@@ -120,6 +122,11 @@ def prepare(
         is_inline = isinstance(event, FunctionDeploy) and event.code is not None
         location = "" if request.repeated or is_inline else f"s3://{source.bucket}/{source.key}"
         build = _describe_build(resolved_event, context, settings, destination, location)
+        code_notes = (
+            *_report_unused_manifest(event, code),
+            *selection.notes,
+            *_describe_upload(request, code, detected),
+        )
         cleanup.pop_all()
     build = replace(
         build,
@@ -133,9 +140,9 @@ def prepare(
         needs_aws_variables=is_aws_lambda and detected.language is not languages.GO,
         reads_payload_format_1=reads_format_1,
         serves=languages.describe_served(code, detected, folder),
-        detection_version=None if is_kept else DETECTION_VERSION,
+        detection_version=selection.version,
     )
-    return PreparedContext(build, context.archive, _report_unused_manifest(event, code))
+    return PreparedContext(build, context.archive, code_notes)
 
 
 @contextlib.contextmanager
@@ -174,25 +181,47 @@ def _report_unused_manifest(event: BuildRequest, code: Code) -> tuple[str, ...]:
     )
 
 
-def _detect(files: Code, request: CodeRequest, limits: SourceLimits) -> tuple[Code, Detection]:
+def _describe_upload(request: CodeRequest, code: Code, detected: DetectedHandler) -> Iterator[str]:
+    """Yield notes on the uploaded files. The CLI and Pulumi check most of this before they upload."""
+    event = request.event
+    yield from code.notes
+    if isinstance(event, FunctionDeploy) and (event.layers or event.managed_by or event.upgrade):
+        return
+    if not request.repeated:
+        yield from upload_notes.describe_files(code)
+    spec = request.base.spec if request.base else EMPTY_SPEC
+    if isinstance(event, FunctionDeploy):
+        spec = setting_layers.apply_settings(spec, event).spec
+    if not spec.configuration.durable and upload_notes.DURABLE_SDK.search(code.text(detected.entry)):
+        yield (
+            f"{detected.entry} uses the AWS durable execution SDK, but the function is not durable; set "
+            "`durable: {}` in its spec"
+        )
+
+
+def _detect(files: Code, request: CodeRequest, settings: AutomationSettings) -> tuple[Code, Selection]:
     """Return the files, which may now name a workspace member, and the entry point. Raises InvalidEvent."""
     language, handler, folder = request.event.language, request.handler, monorepos.function_folder(files)
     if handler:
         files, handler = apply_command(files, handler)
-    code = monorepos.files_under(files, folder)
+    code, kept = monorepos.files_under(files, folder), request.kept
     if handler is None:
         handler = languages.infer_configured_handler(code, language, request.running)
     try:
-        if request.kept and not (handler or files.start_command):
-            is_legacy = request.kept.detection_version is None
-            return files, existing_functions.detect(code, language, request.kept.handler, is_legacy=is_legacy)
-        return files, Detection(languages.detect(code, language, handler))
+        return files, handler_selection.select(
+            code,
+            language,
+            handler,
+            by_definition=settings.has_defaults("v0.5"),
+            running=request.running if handler else kept.handler if kept else "",
+            version=kept.detection_version if kept else DETECTION_VERSION,
+        )
     except UnknownLanguage as error:
         if not (folder or handler or files.start_command or isinstance(error, AmbiguousEntryPoint)):
             workspace = monorepos.with_only_web_member(files, language)
             if workspace is not files:
-                return _detect(workspace, request, limits)
-        raise invalid_source_error([*problems(code.sizes, limits), str(error)]) from error
+                return _detect(workspace, request, settings)
+        raise invalid_source_error([*problems(code.sizes, settings.source_limits), str(error)]) from error
 
 
 def _check_upgrade(code: Code, detected: DetectedHandler, request: CodeRequest) -> None:

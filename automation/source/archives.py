@@ -4,6 +4,7 @@ Archives are untrusted. An archive is copied to a temporary file, where its memb
 before any of them is read. The unpacked size is limited, and no member is extracted to a path.
 """
 
+import bisect
 import contextlib
 import gzip
 import posixpath
@@ -16,13 +17,15 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import IO, Final, cast
+from typing import IO, Final, NamedTuple, cast
 
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.source import languages
+from automation.source import languages, project_roots
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.ignored_files import without_ignored, without_installed
-from automation.source.limits import SourceLimits, invalid_source_error
+from automation.source.limits import SourceLimits, invalid_source_error, list_paths
+
+SUFFIXES: Final = (".zip", ".tar", ".tar.gz", ".tgz")
 
 _GZIP: Final = b"\x1f\x8b\x08"
 _ZIP: Final = b"PK\x03\x04"
@@ -32,14 +35,18 @@ _UNSUPPORTED_FORMATS: Final = re.compile(
 )
 """First bytes of bzip2, xz, Zstandard, 7-Zip and RAR."""
 _ZIP_END: Final = b"PK\x05\x06"
-_ZIP64_END: Final = b"PK\x06\x07"
+_ZIP64_END: Final = b"PK\x06\x06"
+_ZIP64_LOCATOR: Final = b"PK\x06\x07"
+_ZIP64_END_BYTES, _ZIP64_LOCATOR_BYTES = 56, 20
 _ZIP_TAIL_BYTES: Final = 22 + 65_535 + 20
 _ENTRY_BYTES: Final = 1024
 """Size budget per member of a zip file's central directory, in bytes."""
 _MAX_LINK_DEPTH: Final = 16
+_MAX_LINK_BYTES: Final = 1024
 _EXECUTABLE: Final = 0o111
 _ZIP_UTF8_FLAG: Final = 0x800
 _ZIP_METHODS: Final = frozenset({zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED})
+_SPECIAL_FILE: Final = "is a device or a pipe; remove it from the archive"
 _ARCHIVE_ERRORS: Final = (
     tarfile.TarError,
     zipfile.BadZipFile,
@@ -54,6 +61,16 @@ _ARCHIVE_ERRORS: Final = (
 """Errors that the standard library raises for damaged or malicious archives."""
 
 
+class _Entry(NamedTuple):
+    """A file or a link in an archive of any format."""
+
+    size: int
+    mode: int
+    link: str = ""
+    """The target of a link, relative to the archive's root."""
+    problem: str = ""
+
+
 def is_archive(head: bytes) -> bool:
     """Return whether the first bytes are those of a supported archive."""
     offset, magic = _TAR
@@ -62,18 +79,32 @@ def is_archive(head: bytes) -> bool:
 
 @contextlib.contextmanager
 def open_source(code: Code, limits: SourceLimits, handler: str = "") -> Iterator[Code]:
-    """Yield the files of the source if it is an archive. Yield other code unchanged.
+    """Yield the project in an upload, which is an archive or a folder.
 
-    An archive may contain the project's folder itself. The folder name is then removed from the paths, unless
-    the code needs it. `handler` is the configured handler, if any.
+    The project may be wrapped in folders, or in one more archive. Folder names are removed from the paths,
+    unless the code needs them. `handler` is the configured handler, if any.
 
     Raises InvalidEvent with all problems of the members, DependencyUnavailable, and read errors.
     """
     with contextlib.ExitStack() as files:
-        if len(code) == 1:
-            with _translate_archive_errors():
-                code = _unpack(code, limits, files, handler)
+        with _translate_archive_errors():
+            for _ in range(2):
+                code = _unpack_only_archive(code, limits, files, handler)
+        if (root := project_roots.find_root(code)) and not project_roots.has_entry_point(code, handler):
+            code = project_roots.unwrap(code, root, handler)
         yield code
+
+
+def _unpack_only_archive(code: Code, limits: SourceLimits, files: contextlib.ExitStack, handler: str) -> Code:
+    """Return the files of an archive that has no project beside it. Return other code unchanged."""
+    paths = [path for path in code if len(code) == 1 or path.lower().endswith(SUFFIXES)]
+    if len(paths) != 1 or (len(code) > 1 and project_roots.list_project_files(code)):
+        return code
+    archive = code if len(code) == 1 else code.subset({paths[0]: paths[0]})
+    unpacked = _unpack(archive, limits, files, handler)
+    if unpacked is archive:
+        return code
+    return project_roots.note_omitted(unpacked, paths[0], sorted(code.keys() - paths))
 
 
 @contextlib.contextmanager
@@ -87,11 +118,11 @@ def _translate_archive_errors() -> Iterator[None]:
 def _unpack(code: Code, limits: SourceLimits, files: contextlib.ExitStack, handler: str) -> Code:
     (path,) = code
     head = code.head(path)
-    if head.startswith((_ZIP, _GZIP)) or head[_TAR[0] :].startswith(_TAR[1]):
+    if is_archive(head):
         file = _spool(next(iter(code.stream())), files)
         if head.startswith(_GZIP):
             file = _spool(_decompress(file, limits), files)
-        return (_open_zip if head.startswith(_ZIP) else _open_tar)(file, limits, files, handler)
+        return (_open_zip if head.startswith((_ZIP, _ZIP_END)) else _open_tar)(file, limits, files, handler)
     if _UNSUPPORTED_FORMATS.match(head):
         raise InvalidEvent(
             "the archive uses an unsupported compression format; use zip, or create a tar archive with "
@@ -133,74 +164,93 @@ def _open_tar(file: IO[bytes], limits: SourceLimits, files: contextlib.ExitStack
             raise InvalidEvent(f"the archive exceeds the limit of {limits.max_listed_files} entries")
         if not member.isdir():
             entries[_strip_dot_prefix(member.name)] = member
-    problems: dict[str, str] = {}
-    targets = {path: _resolve_link(path, entries, problems) for path in entries}
 
     def read(path: str) -> IO[bytes]:
-        content = archive.extractfile(targets[path])
-        assert content is not None, "only regular files are members"
+        content = archive.extractfile(entries[path])
+        assert content is not None, "only regular files are read"
         return content
 
-    members = {
-        path: Member(size=target.size, place=path, executable=bool(target.mode & _EXECUTABLE))
-        for path, target in targets.items()
-    }
-    return _archive_code(members, read, problems, limits, handler)
+    return _archive_code(
+        {path: _read_tar_entry(path, member) for path, member in entries.items()}, read, limits, handler
+    )
 
 
-def _resolve_link(
-    path: str, entries: Mapping[str, tarfile.TarInfo], problems: dict[str, str]
-) -> tarfile.TarInfo:
-    """Return the regular file that a path resolves to. Record a problem if it is not in the archive."""
-    member, target = entries[path], path
+def _read_tar_entry(path: str, member: tarfile.TarInfo) -> _Entry:
+    if member.issym() or member.islnk():
+        return _link_entry(posixpath.dirname(path) if member.issym() else "", member.linkname)
+    return _Entry(member.size, member.mode, problem="" if member.isreg() else _SPECIAL_FILE)
+
+
+def _link_entry(folder: str, target: str) -> _Entry:
+    """Return a link, with the problem that it has if its target is not found."""
+    path = posixpath.normpath(posixpath.join(folder, target))
+    summary = f"is a link to {target[:200]!r}, which is"
+    if path.startswith(("/", "../")) or path == "..":
+        return _Entry(0, 0, problem=f"{summary} outside the directory; remove it from the archive")
+    return _Entry(0, 0, path, f"{summary} not a file in the archive; replace it with a copy, or remove it")
+
+
+def _resolve_link(path: str, entries: Mapping[str, _Entry]) -> str:
+    """Return the last entry that a path leads to. Links are looked up in the archive, never on a disk."""
     for _ in range(_MAX_LINK_DEPTH):
-        if member.isreg():
-            return member
-        if not (member.issym() or member.islnk()):
-            problems[path] = f"{path} is a device or a pipe; remove it from the archive"
-            return member
-        base = posixpath.dirname(target) if member.issym() else ""
-        target = posixpath.normpath(posixpath.join(base, member.linkname))
-        if target.startswith(("/", "../")) or target == "..":
-            problems[path] = (
-                f"{path} is a link to {member.linkname[:200]!r}, which is outside the directory; "
-                "remove it from the archive"
+        if not entries[path].link or entries[path].link not in entries:
+            break
+        path = entries[path].link
+    return path
+
+
+def _copy_linked_folders(
+    code: Code, entries: Mapping[str, _Entry], top_folder: str, limits: SourceLimits
+) -> Code:
+    """Replace each link to a folder with that folder's files. Links to folders among those stay links."""
+    paths, sources = sorted(code), dict[str, str]()
+    for path, member in code.members.items():
+        link, copies = entries[member.place].link, {}
+        if link and link.startswith(top_folder):
+            folder = link.removeprefix(top_folder)
+            start, end = (bisect.bisect_left(paths, folder + character) for character in "/0")  # 0 follows /.
+            copies = {path + each.removeprefix(folder): each for each in paths[start:end]}
+        sources |= copies or {path: path}
+        if len(sources) > len(code) + limits.files:
+            raise InvalidEvent(
+                f"with its linked folders, the archive exceeds the limit of {limits.files} files"
             )
-            return member
-        if target not in entries:
-            problems[path] = (
-                f"{path} is a link to {member.linkname[:200]!r}, which is not a file in the archive; "
-                "create the archive with `tar -h`"
-            )
-            return member
-        member = entries[target]
-    problems[path] = f"{path} is a circular link; remove it from the archive"
-    return member
+    return code.subset(sources)
 
 
 def _open_zip(file: IO[bytes], limits: SourceLimits, files: contextlib.ExitStack, handler: str) -> Code:
     _check_directory(file, limits)
     archive = files.enter_context(zipfile.ZipFile(file))
-    entries = {
-        name: entry for entry in archive.infolist() if not (name := _zip_entry_path(entry)).endswith("/")
-    }
-    problems = {path: problem for path, entry in entries.items() if (problem := _entry_problem(path, entry))}
-    members = {
-        path: Member(
-            size=entry.file_size, place=path, executable=bool(entry.external_attr >> 16 & _EXECUTABLE)
+    listed = {name: info for info in archive.infolist() if not (name := _zip_entry_path(info)).endswith("/")}
+    entries = {path: _read_zip_entry(archive, path, info) for path, info in listed.items()}
+    code = _archive_code(entries, lambda path: archive.open(listed[path]), limits, handler)
+    if guessed := [
+        path for path, member in code.members.items() if _decode_name(listed[member.place]) is None
+    ]:
+        return code.with_note(
+            f"these names are not UTF-8, and may be garbled: {list_paths(guessed)}; use ASCII names, or "
+            "create the archive with UTF-8 names"
         )
-        for path, entry in entries.items()
-    }
-    return _archive_code(members, lambda path: archive.open(entries[path]), problems, limits, handler)
+    return code
 
 
 def _zip_entry_path(entry: zipfile.ZipInfo) -> str:
-    """Return a member's path. Archives from macOS use UTF-8 without setting the UTF-8 flag."""
-    name = entry.filename
-    if not entry.flag_bits & _ZIP_UTF8_FLAG:
-        with contextlib.suppress(UnicodeError):
-            name = name.encode("cp437").decode()
-    return _strip_dot_prefix(name.replace("\\", "/"))
+    return _strip_dot_prefix((_decode_name(entry) or entry.filename).replace("\\", "/"))
+
+
+def _decode_name(entry: zipfile.ZipInfo) -> str | None:
+    """Return a member's name, or None if it is in a code page, which a zip file does not identify."""
+    if entry.flag_bits & _ZIP_UTF8_FLAG or entry.orig_filename.isascii():
+        return entry.filename
+    name = entry.orig_filename.encode("cp437")  # macOS uses UTF-8 without setting the flag.
+    # Some Windows programs add the Unicode Path field: its ID and size, a version and the name's checksum.
+    header, found, rest = entry.extra.partition(struct.pack("<BL", 1, zlib.crc32(name)))
+    if found and header[-4:-2] == b"up":
+        name = rest[: int.from_bytes(header[-2:], "little") - len(found)]
+    try:
+        return name.decode()
+    except UnicodeError:
+        return None
 
 
 def _check_directory(file: IO[bytes], limits: SourceLimits) -> None:
@@ -208,49 +258,75 @@ def _check_directory(file: IO[bytes], limits: SourceLimits) -> None:
     size = file.seek(0, 2)
     file.seek(max(0, size - _ZIP_TAIL_BYTES))
     tail = file.read()
-    file.seek(0)
-    end = tail.rfind(_ZIP_END)
+    end = tail.rfind(_ZIP_END, 0, -18)  # The rest of the record may contain its signature again.
     directory_bytes = int.from_bytes(tail[end + 12 : end + 16], "little") if end >= 0 else 0
-    if _ZIP64_END in tail or directory_bytes > limits.files * _ENTRY_BYTES:
+    locator = end - _ZIP64_LOCATOR_BYTES
+    if locator >= 0 and tail.startswith(_ZIP64_LOCATOR, locator):
+        # Depending on its version, `zipfile` follows the locator or reads what precedes it. Both must agree.
+        offset = file.seek(max(0, size - len(tail) + locator - _ZIP64_END_BYTES))
+        record = file.read(_ZIP64_END_BYTES)
+        if not record.startswith(_ZIP64_END) or struct.unpack_from("<Q", tail, locator + 8) != (offset,):
+            raise zipfile.BadZipFile("its ZIP64 record is misplaced")
+        directory_bytes = int.from_bytes(record[40:48], "little")
+    if directory_bytes > limits.files * _ENTRY_BYTES:
         raise InvalidEvent(
-            f"the zip file's central directory is too large for the limit of {limits.files} files"
+            f"the zip file's central directory is too large for the limit of {limits.files} files; leave out "
+            "installed packages, such as node_modules"
         )
 
 
-def _entry_problem(path: str, entry: zipfile.ZipInfo) -> str:
-    kind = stat.S_IFMT(entry.external_attr >> 16)
-    if kind not in (0, stat.S_IFREG):
-        return (
-            f"{path} is a link or a device, which is not supported in a zip file; use a tar archive, "
-            "or remove it"
-        )
-    if entry.flag_bits & 1 or entry.compress_type not in _ZIP_METHODS:
-        return (
-            f"{path} is encrypted or uses an unsupported compression method; use the default zip compression"
-        )
-    return ""
+def _read_zip_entry(archive: zipfile.ZipFile, path: str, info: zipfile.ZipInfo) -> _Entry:
+    mode = info.external_attr >> 16
+    if info.flag_bits & 1 or info.compress_type not in _ZIP_METHODS:
+        problem = "is encrypted or uses an unsupported compression method; use the default zip compression"
+        return _Entry(0, 0, problem=problem)
+    if stat.S_ISLNK(mode):
+        with archive.open(info) as content:
+            return _link_entry(
+                posixpath.dirname(path), content.read(_MAX_LINK_BYTES).decode(errors="replace")
+            )
+    return _Entry(
+        info.file_size, mode, problem="" if stat.S_IFMT(mode) in (0, stat.S_IFREG) else _SPECIAL_FILE
+    )
+
+
+def _list_problems(members: Mapping[str, Member], entries: Mapping[str, _Entry]) -> list[str]:
+    circular = "is a circular link; remove it from the archive"
+    return [
+        f"{path} {circular if entry.link and entry.link in entries else entry.problem}"
+        for path, member in members.items()
+        if (entry := entries[member.place]).problem
+    ]
 
 
 def _archive_code(
-    members: Mapping[str, Member],
-    read: Callable[[str], IO[bytes]],
-    problems: Mapping[str, str],
-    limits: SourceLimits,
-    handler: str,
+    entries: Mapping[str, _Entry], read: Callable[[str], IO[bytes]], limits: SourceLimits, handler: str
 ) -> Code:
-    """Return the source files of an archive. `problems` maps file paths to their problems."""
+    """Return the source files of an archive. A link becomes a copy of its target."""
 
     def opener(requested: Sequence[Member]) -> Iterator[Iterable[bytes]]:
-        _raise_problems([problems[member.place] for member in requested if member.place in problems])
+        _raise_problems(_list_problems({member.place: member for member in requested}, entries))
         for member in requested:
             yield _read_chunks(read, member)
 
+    targets = {path: _resolve_link(path, entries) for path in entries}
+    members = {
+        path: Member(
+            size=entries[target].size, place=target, executable=bool(entries[target].mode & _EXECUTABLE)
+        )
+        for path, target in targets.items()
+    }
     code = without_ignored(Code(members, opener))
     top_folder = _top_folder(code)
     code = without_installed(code.subset({path.removeprefix(top_folder): path for path in code}))
     if not code:
         raise InvalidEvent("the archive contains no files; recreate it from the function's directory")
-    _raise_problems([problems[member.place] for member in code.members.values() if member.place in problems])
+    if (limits.problems(code.sizes) or _list_problems(code.members, entries)) and (
+        root := project_roots.find_root(code)
+    ):
+        code = project_roots.without_packages_in(code, root)
+    code = _copy_linked_folders(code, entries, top_folder, limits)
+    _raise_problems(_list_problems(code.members, entries))
     limits.validate(code.sizes)
     if all(member.executable for member in code.members.values()):
         # Windows has no modes, and its archives mark every file as executable.

@@ -50,6 +50,8 @@ class Code(Mapping[str, bytes]):
     """Cache of the files that were read in full."""
     start_command: str = ""
     """spec.runtime.command, which replaces the start command in the files."""
+    notes: tuple[str, ...] = ()
+    """Notes for the sender on how the upload was read."""
 
     @property
     def sizes(self) -> dict[str, int]:
@@ -99,6 +101,10 @@ class Code(Mapping[str, bytes]):
         """Return a copy of the source with an additional file."""
         members = {**self.members, path: Member(size=len(data), place=path)}
         return replace(self, members=members, held={**self.held, path: data})
+
+    def with_note(self, note: str) -> "Code":
+        """Return a copy of the source with an additional note."""
+        return replace(self, notes=(*self.notes, note))
 
     def subset(self, paths: Mapping[str, str]) -> "Code":
         """Return a source with a subset of the files. `paths` maps new paths to old ones."""

@@ -1,6 +1,6 @@
 """Finds the file with a project's handler, by conventional names or from the code. Pure.
 
-The search order is:
+`handler_selection` weighs the result against what each file defines. The search order is:
 
   1. The handler in `spec.runtime.handler`, from this or an earlier event: `shop.app.orders`,
      `dist/index.handler`, `orders.Handle`.

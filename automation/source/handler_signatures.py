@@ -4,6 +4,7 @@ The wrappers inspect the loaded function and are authoritative. This check rejec
 the text of the handler's file: a name that occurs once, with plain parameters.
 """
 
+import codecs
 import re
 from typing import Final
 
@@ -12,7 +13,7 @@ from automation.source.code import CHUNK_BYTES, Code
 from automation.source.handler_files import (
     GO_STRINGS_AND_COMMENTS,
 )
-from automation.source.limits import invalid_source_error
+from automation.source.limits import invalid_source_error, list_paths
 from components.manifests.function import WEB
 
 PYTHON_HANDLER_NAMES: Final = python_applications.HANDLER_NAMES
@@ -30,10 +31,13 @@ def validate_signature(code: Code, entry: str, handler: str) -> None:
     """Raise InvalidEvent if the entry file certainly has no function that can be called as the handler."""
     if handler.startswith(WEB) or entry not in code or code.members[entry].size > CHUNK_BYTES:
         return
+    if code.head(entry).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        raise invalid_source_error([f"{entry} is saved as UTF-16; save it as UTF-8"])
     text, name = code.text(entry), handler.rpartition(".")[2]
     check = {"py": _python_signature_problem, "go": _go_signature_problem}.get(entry.rpartition(".")[2])
     if problem := check(text, name) if check else _nodejs_signature_problem(code, entry, name):
-        raise invalid_source_error([f"{entry} {problem}"])
+        others = list_paths(sorted(code.keys() - {entry}, key=lambda path: (path.count("/"), path)))
+        raise invalid_source_error([f"{entry} {problem}{others and f'; other files: {others}'}"])
 
 
 def _python_signature_problem(text: str, name: str) -> str:

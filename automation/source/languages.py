@@ -25,6 +25,7 @@ from automation.source import (
 from automation.source.code import Code, in_memory
 from automation.source.entry_points import MAIN, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
+from automation.source.limits import list_paths
 from automation.source.start_commands import apply_command, web_command
 from automation.source.web_detection import Detector
 from components.manifests.function import OWN_SERVER, WEB
@@ -117,7 +118,6 @@ _SUFFIXES: Final = (
     *(suffix for language in LANGUAGES.values() for suffix in language.suffixes),
     *handler_files.TYPESCRIPT,
 )
-_MAX_LISTED_FILES: Final = 10
 _AWS_FILE: Final = "lambda_function.py"
 _WEB_HINT: Final = (
     "; for a web application, add a Procfile with the line `web: COMMAND`, a `start` script or "
@@ -134,6 +134,8 @@ class DetectedHandler:
     """Path of the file. The project's own build may still have to generate it."""
     named: str = ""
     """The handler that the user configured. Empty if it was detected."""
+    function: str = ""
+    """The detected function, if the wrapper would fall back to another one."""
     web: Application | None = None
     """The web application that is the handler. None if the handler is a function."""
     reason: str = ""
@@ -151,7 +153,9 @@ class DetectedHandler:
         if self.web and self.web.is_object:
             module = handler_files.wrapper_handler_name(paths, self.entry).rpartition(".")[0]
             return f"{module}:{self.application}"
-        name = handler_files.dotted_handler(self.named) or ("" if self.language is GO else self.application)
+        name = handler_files.dotted_handler(self.named) or (
+            "" if self.language is GO else self.application or self.function
+        )
         return handler_files.wrapper_handler_name(paths, self.entry, name) if name else ""
 
     def with_web_prefix(self, handler: str) -> str:
@@ -159,7 +163,9 @@ class DetectedHandler:
         return f"{WEB}{handler}" if self.application else handler
 
 
-def detect(paths: Collection[str], language: str | None = None, named: str = "") -> DetectedHandler:
+def detect(
+    paths: Collection[str], language: str | None = None, named: str = "", match: DetectedHandler | None = None
+) -> DetectedHandler:
     """Return the language and the entry file. `language` and `named` come from the event.
 
     A configured handler is in the file that its name specifies. Otherwise it is in the entry file, the
@@ -167,7 +173,7 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     languages match, the one whose entry file is named `parser` wins, then one with a top-level entry file. A
     Dockerfile is used if a protocol is set, or if no language is specified and there is no handler.
     `web_detection` decides between a handler, the start command and a web application.
-    Raises UnknownLanguage.
+    `match` replaces the search for the handler's file. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")
@@ -182,8 +188,8 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     if named == OWN_SERVER:
         program = _detect_go_program(code, named) if GO in candidates else None
         return program or _detect_custom_server(detector)
-    matches = find_candidates(code, candidates, handler_files.dotted_handler(named))
-    has_dockerfile = language is None and DOCKERFILE.manifest in code
+    matches = [match] if match else find_candidates(code, candidates, handler_files.dotted_handler(named))
+    has_dockerfile = language is None and not match and DOCKERFILE.manifest in code
     if has_dockerfile and not any(
         match.named or handler_files.has_handler(code, match.entry) for match in matches
     ):
@@ -208,10 +214,11 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     if len(matches) > 1:
         raise UnknownLanguage(_ambiguous_language_message(matches))
     if not matches:
+        _reject_invalid_package_json(code)
         raise UnknownLanguage(
             _handler_not_found_message(code, candidates, named)
             if named
-            else f"{_no_handler_message(code, candidates)}{_WEB_HINT if code else ''}"
+            else _no_handler_message(code, candidates) + _describe_files(code)
         )
     (only,) = matches
     if named:
@@ -516,12 +523,9 @@ def _handler_not_found_message(code: Code, candidates: list[Language], handler: 
         path for candidate in candidates for path in sorted(code) if path.endswith(_suffixes(candidate))
     ]
     listed = [path for path in sources if not handler_files.is_support_file(path)]
-    overflow_suffix = (
-        f" and {len(listed) - _MAX_LISTED_FILES} more" if len(listed) > _MAX_LISTED_FILES else ""
-    )
     return (
         f"the handler is set to {handler}, but its file was not found; source files: "
-        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{overflow_suffix}; set spec.runtime.handler to "
+        f"{list_paths(listed) or 'none'}; set spec.runtime.handler to "
         f"`module.function`"
     )
 
@@ -536,6 +540,21 @@ def _ambiguous_language_message(matches: list[DetectedHandler]) -> str:
     return f"{entries} are in different languages; set `language` to one of {names}"
 
 
+def _reject_invalid_package_json(code: Code) -> None:
+    """Raise UnknownLanguage if the file that could name the handler is unreadable."""
+    try:
+        if code.get(NODEJS.manifest):
+            manifest_files.read_json(code, NODEJS.manifest)
+    except manifest_files.InvalidManifest as error:
+        raise UnknownLanguage(str(error)) from error
+
+
+def _describe_files(code: Code) -> str:
+    """Return the end of the message for files without a handler. Source files are listed first."""
+    paths = sorted(code, key=lambda path: (not path.endswith(_SUFFIXES), path.count("/"), path))
+    return f"; files found: {list_paths(paths)}{_WEB_HINT}" if paths else ""
+
+
 def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
     if not paths:
         return "no files found; add handler.py, handler.js or handler.go"
@@ -545,7 +564,6 @@ def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
             f"package.json sets main to {main}, which does not exist; add a `build` script that creates "
             f"it, upload it, or name the handler file {NODEJS.entries[0]}"
         )
-    entry_names = ", ".join(name for candidate in candidates for name in candidate.entries)
     for candidate in candidates:
         if candidate.manifest in paths:
             return (
@@ -554,4 +572,4 @@ def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
                 f"name the handler file {candidate.entries[0]}"
             )
     preferred_names = " or ".join(candidate.entries[0] for candidate in candidates)
-    return f"no handler file found (looked for {entry_names}); name the handler file {preferred_names}"
+    return f"no handler file found; name the handler file {preferred_names}"

@@ -17,6 +17,7 @@ _MAX_NAME_BYTES: Final = 255
 """Maximum file name length on common file systems."""
 
 _MAX_DISPLAYED_CHARACTERS: Final = 200
+_MAX_LISTED_PATHS: Final = 10
 
 _HEADER_BYTES: Final = 5 * 512
 """Size of a file's tar headers with the longest path, in bytes."""
@@ -108,6 +109,13 @@ def display_path(path: str) -> str:
         if len(path) <= _MAX_DISPLAYED_CHARACTERS
         else f"{path[: _MAX_DISPLAYED_CHARACTERS // 2]}…{path[-_MAX_DISPLAYED_CHARACTERS // 2 :]}"
     )
+
+
+def list_paths(paths: Sequence[str]) -> str:
+    """Return the first paths for a message, and how many others there are."""
+    shown = (display_path(path) for path in paths[:_MAX_LISTED_PATHS])
+    listed = ", ".join(path if path.isprintable() else repr(path) for path in shown)
+    return listed + (f" and {len(paths) - _MAX_LISTED_PATHS} more" if paths[_MAX_LISTED_PATHS:] else "")
 
 
 def _path_problems(path: str) -> list[str]:

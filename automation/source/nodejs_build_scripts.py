@@ -54,6 +54,20 @@ def generated_entry(code: Mapping[str, bytes], handler: str = "") -> str:
     return path if path.endswith(SCRIPTS) else f"{path}.js"
 
 
+def is_unwritten_main(code: Code, path: str) -> bool:
+    """Return whether a missing main file is only the default of `npm init`, which no script names."""
+    is_default = path == "index.js" and path not in code
+    return (
+        is_default
+        and not re.search(r"[\s=>](?:\./)?index\.js\b", _build_script(code))
+        and not any(
+            re.search(r"""["'](?:\./)?index\.js["']|"outDir"\s*:\s*"\./?\"""", code.text(name))
+            for name in code
+            if "/" not in name and ("config." in name or name.startswith(("build.", "esbuild.")))
+        )
+    )
+
+
 def is_library(code: Code, path: str, entry: str) -> bool:
     """Return whether the generated main file has no handler, according to its source.
 

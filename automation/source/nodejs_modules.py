@@ -81,14 +81,18 @@ class Script:
         """Return the most likely event handler."""
         if self._code.members[self.path].size > CHUNK_BYTES:
             return EventHandler(self.path, "handler", Likelihood.CERTAIN)
-        handlers = [
+        handlers = self.list_handlers()
+        if self._outline.has_unknown_exports:
+            handlers.append(EventHandler(self.path, "handler", Likelihood.POSSIBLE))
+        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(self.path))
+
+    def list_handlers(self) -> list[EventHandler]:
+        """Return the exports that the wrapper looks for, in its order."""
+        return [
             EventHandler(self.path, name, self._likelihood(name))
             for name in HANDLER_NAMES
             if name in self.exports
         ]
-        if self._outline.has_unknown_exports:
-            handlers.append(EventHandler(self.path, "handler", Likelihood.POSSIBLE))
-        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(self.path))
 
     def _likelihood(self, name: str) -> Likelihood:
         value = self.exports[name]

@@ -223,9 +223,14 @@ class Project:
 
     def event_handler(self, path: str, *, follows_stars: bool = True) -> EventHandler:
         """Return the most likely event handler in a file."""
+        handlers = self.list_handlers(path, follows_stars=follows_stars)
+        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(path))
+
+    def list_handlers(self, path: str, *, follows_stars: bool = True) -> list[EventHandler]:
+        """Return the names in a file that the wrapper looks for, in its order, and then the dynamic ones."""
         module = self.modules.get(path)
         if module is None:
-            return EventHandler(path, "handler", Likelihood.CERTAIN)
+            return [EventHandler(path, "handler", Likelihood.CERTAIN)]
         used = {node.id for node in module.walk() if isinstance(node, ast.Name) and _is_read(node)}
         used -= {name for statement in module.main_block for name in names_in(statement)}
         handlers = [
@@ -241,7 +246,7 @@ class Project:
             handlers.append(EventHandler(path, "handler", Likelihood.UNLIKELY if source else unknown))
             if source:
                 handlers.append(self.event_handler(source, follows_stars=False)._replace(entry=path))
-        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(path))
+        return handlers
 
     def _likelihood(self, module: Module, name: str, value: ast.AST | Import, *, is_used: bool) -> Likelihood:
         is_reserved = name.endswith("handler")

@@ -14,6 +14,7 @@ from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events import scan_policy
+from automation.events.configuration import Layers
 from automation.events.model import FunctionDeploy
 from automation.functions import revisions, setting_layers, upgrades
 from automation.functions.inputs import CodeRequest, Promotion
@@ -67,19 +68,22 @@ def pin_revision(event: FunctionDeploy, promotion: Promotion) -> FunctionDeploy:
 
 def require_file_settings(event: FunctionDeploy, target: Spec, promotion: Promotion) -> None:
     """Raise InvalidEvent if the CLI promotes from a folder that lacks the function.yaml of both stages."""
-    layers = event.layers
-    # The CLI adds `durable` by itself.
-    if not layers or layers.in_file is None or layers.in_file - {"durable"}:
+    if not (event.layers and _lacks_file_settings(event.layers)):
         return
     after = setting_layers.apply_settings(target, event).spec
-    target = replace(target, from_file=tuple({*target.from_file} - layers.unset))
+    target = replace(target, from_file=tuple({*target.from_file} - event.layers.unset))
     lost = setting_layers.list_lost_settings(target, after, only_from_file=True)
-    if lost and setting_layers.list_lost_settings(promotion.deployment.spec, after, only_from_file=True):
+    tested = setting_layers.list_lost_settings(promotion.deployment.spec, after, only_from_file=True)
+    if lost and tested:
         raise rejection(
             event,
             f"function.yaml is missing or sets nothing, so these settings would be lost: {abbreviate(lost)}; "
             "restore the file, or remove them with --unset",
         )
+
+
+def _lacks_file_settings(layers: Layers) -> bool:
+    return layers.in_file is not None and layers.in_file <= {"durable"}  # The CLI adds that by itself.
 
 
 def _find_scan_problem(deployment: Deployment, source: FunctionState, policy: ScanSettings) -> str:
@@ -136,6 +140,8 @@ def _require_same_code(
     # The CLI sends the settings of function.yaml in place of the file, and the client uploads it.
     folder = (ran[FOLDER_FILE].text or "").strip() if FOLDER_FILE in ran else ""
     manifests = {posixpath.join(folder, name) for name in MANIFESTS} & (ran.keys() ^ sent.keys())
+    if event.layers and _lacks_file_settings(event.layers) and deployment.spec.from_file[1:]:
+        manifests = set()
     if paths := sorted({path for path, _ in digests[0] ^ digests[1]} - manifests):
         raise rejection(
             event,

@@ -20,6 +20,7 @@ from automation.events.configuration import (
 from automation.source import (
     go,
     go_programs,
+    handler_selection,
     language_versions,
     languages,
     monorepos,
@@ -28,6 +29,7 @@ from automation.source import (
     web_builds,
 )
 from automation.source.aws_lambda_code import is_aws_lambda_code, reads_payload_format_1
+from automation.source.code import Code
 from automation.source.dockerfile_parts import Toolchain
 from automation.source.go import GO_FOLDER, GO_MAIN
 from automation.source.go_files import HandlerLocation, locate_handler
@@ -70,7 +72,7 @@ def prepare_command(
     code, _ = apply_command(read_code(files), explicit_handler)
     dependencies = find_dependencies(folder, files.values())
     try:
-        detected = languages.detect(code, None, explicit_handler)
+        detected = _select_handler(code, explicit_handler, report)
         handler_name = detected.name_for_wrapper(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
@@ -154,6 +156,24 @@ def prepare_command(
     else:
         (work_dir / "code").symlink_to(folder)
     return [interpreter, str(work_dir / "wrapper")], handler, defaults
+
+
+def _select_handler(code: Code, named: str, report: Callable[[str], None]) -> languages.DetectedHandler:
+    """Return the handler of a new function on a new stack, and warn if a deployment may choose another."""
+    by_name = handler_selection.select(code, None, named, by_definition=False).handler
+    try:
+        selection = handler_selection.select(code, None, named)
+    except languages.UnknownLanguage as error:
+        report(
+            f"warning: running {by_name.entry}, but a stack with `defaults: v0.5` rejects the code: {error}"
+        )
+        return by_name
+    for note in selection.notes:
+        report(f"{note} (a deployed function keeps its entry point)")
+    if by_name != selection.handler:
+        other = "another function of " * (by_name.entry == selection.handler.entry) + by_name.entry
+        report(f"warning: a stack without `defaults: v0.5` runs {other}; set spec.runtime.handler")
+    return selection.handler
 
 
 def _remove_code(work_dir: Path) -> None:

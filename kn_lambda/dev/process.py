@@ -14,6 +14,7 @@ from automation.events.field_readers import Fields
 from automation.events.function_spec.settings import http_settings
 from automation.logs.lines import parse_message
 from automation.source import (
+    handler_selection,
     languages,
     monorepos,
     protocols,
@@ -99,7 +100,7 @@ def _find_web_member(folder: Path, report: Callable[[str], None]) -> Path:
     """Return the folder, or if it has no entry point, its only subfolder with a web application."""
     code = read_code(list_files(folder))
     try:
-        languages.detect(code)
+        handler_selection.select(code)
     except AmbiguousEntryPoint:
         pass
     except languages.UnknownLanguage:

@@ -8,9 +8,9 @@ from typing import Any, Final
 from automation.api_types.common import ConfigurationJson
 from automation.source.code import Code
 from automation.source.handler_files import SCRIPTS, is_support_file
-from kn_lambda.project.function_folders import try_detect
+from automation.source.upload_notes import DURABLE_SDK
+from kn_lambda.project.function_folders import try_select
 
-_SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/durable-execution-sdk-js\b")
 _IMPORTED: Final = re.compile(
     r"""(?m)^[ \t]*(?:from|import)[ \t]+[\w.]*\b(\w+)|['"]\.[\w./-]*/([\w-]+)(?:\.\w+)?['"]"""
 )
@@ -27,14 +27,14 @@ def file_with_sdk(code: Code, handler: str) -> str:
     def read_source(path: str) -> str:
         return Path(code.members[path].place).read_text("utf-8", "replace")
 
-    detection = try_detect(code, handler) or try_detect(code)
+    detection = try_select(code, handler) or try_select(code)
     if detection is None:
         return ""
     sources = [path for path in code if path.endswith((".py", *SCRIPTS)) and not is_support_file(path)]
     if detection.entry in code:  # Otherwise the project's build has not generated it yet.
         names = {python or script for python, script in _IMPORTED.findall(read_source(detection.entry))}
         sources = [detection.entry, *(path for path in sources if PurePosixPath(path).stem in names)]
-    return next((path for path in sources if _SDK.search(read_source(path))), "")
+    return next((path for path in sources if DURABLE_SDK.search(read_source(path))), "")
 
 
 def is_durable(spec: Mapping[str, Any], file: str) -> bool:

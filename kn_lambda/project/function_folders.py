@@ -14,6 +14,7 @@ from automation.source.handler_files import (
     is_support_file,
     package_main,
 )
+from automation.source.handler_selection import select
 from automation.source.languages import DetectedHandler, UnknownLanguage, detect
 from automation.source.limits import parent_folders
 from automation.specs.manifest import MANIFESTS
@@ -81,6 +82,14 @@ def try_detect(code: Code, handler: str = "") -> DetectedHandler | None:
         return None
 
 
+def try_select(code: Code, handler: str = "") -> DetectedHandler | None:
+    """Like `try_detect`, but by what the files define. It also finds a `parse` in a library."""
+    try:
+        return select(code, None, handler).handler
+    except UnknownLanguage:
+        return None
+
+
 def _subfolder(code: Code, folder: str) -> Code:
     return code.subset(
         {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
@@ -89,7 +98,7 @@ def _subfolder(code: Code, folder: str) -> Code:
 
 def find_entry_file(code: Code) -> str:
     """Return the handler's file if the folder is a function, not a package, tests or tools."""
-    detection = try_detect(code)
+    detection = try_detect(code) and try_select(code)
     is_top_level = (
         detection is not None
         and detection.entry in code

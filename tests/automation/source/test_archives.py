@@ -5,16 +5,18 @@ import contextlib
 import gzip
 import io
 import lzma
+import struct
 import tarfile
 import unicodedata
 import zipfile
+import zlib
 from tarfile import CHRTYPE, DIRTYPE, FIFOTYPE, LNKTYPE, SYMTYPE
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
-from automation.source import archives, ignored_files
+from automation.source import archives, ignored_files, upload_notes
 from automation.source.code import in_memory
 from automation.source.limits import SourceLimits
 from tests.automation.conftest import CODE
@@ -49,6 +51,8 @@ def zipped(files, windows=False, separator="/", entry=zipfile.ZipInfo):
     with zipfile.ZipFile(raw := io.BytesIO(), "w") as archive:
         for name, data in files.items():
             info, mode = entry(name.replace("/", separator)), 0o100755 if data in PROGRAMS else 0o100644
+            if isinstance(data, tuple):
+                mode, data = 0o120777, data[1]
             info.create_system, info.external_attr = (0, 0x20) if windows else (3, mode << 16)
             archive.writestr(info, data, zipfile.ZIP_DEFLATED)
     return raw.getvalue()
@@ -92,6 +96,9 @@ SHOP, MAC = below("shop", WITH_LEFTOVERS), {"__MACOSX/shop/._parser.py": b"1", "
     powershell=lambda: zipped(WITH_LEFTOVERS, windows=True, separator="\\"),
     a_disk_without_modes=lambda: tar(SHOP, mode=0o777),
     tar_of_dot=lambda: tar(below(".", WITH_LEFTOVERS)),
+    compressed_again=lambda: zipped(below("shop", SHOP)),
+    beside_a_readme=lambda: zipped(SHOP | {"README.md": b"1"}),
+    zip_in_a_zip=lambda: zipped({"out/code.zip": zipped(SHOP), "README.md": b"1"}),
     linux_zip=lambda: zipped({"shop/": b"", **SHOP}),
     beside_a_leftover=lambda: tar(SHOP | {".DS_Store": b"1"}, kind="w"),
     a_link_among_leftovers=lambda: tar(SHOP | {"shop/.venv/bin/python": (SYMTYPE, "/usr/bin/python3")}),
@@ -179,6 +186,13 @@ def encrypted(data):
     hard_link=(tar(ONE | {"a": (LNKTYPE, "../x")}), "which is outside the directory"),
     dangling_link=(tar(ONE | {"a": (SYMTYPE, "none")}), "which is not a file in the archive"),
     circle=(tar(ONE | {"a": (SYMTYPE, "a")}), "is a circular link; remove it from the archive"),
+    absolute_link_in_a_zip=(zipped(ONE | {"a": (SYMTYPE, "/parser.py")}), "which is outside the directory"),
+    link_out_of_a_zip=(zipped(ONE | {"a": (SYMTYPE, "../parser.py")}), "which is outside the directory"),
+    circle_in_a_zip=(zipped(ONE | {"a": (SYMTYPE, "a")}), "is a circular link"),
+    link_to_own_folder=(zipped(ONE | {"a/b": (SYMTYPE, ".")}), "which is not a file in the archive"),
+    many_by_linked_folders=(zipped(below("a", many(3)) | many(3, (SYMTYPE, "a"))), "with its linked folders"),
+    big_in_a_nested_zip=(tar({"a.tgz": gzip.compress(bytes(30_000))}), "extracted archive exceeds the limit"),
+    empty_zip=(zipped({}), "contains no files"),
     device=(tar(ONE | {"a": (CHRTYPE, "")}), "a device or a pipe"),
     pipe=(tar(ONE | {"a": (FIFOTYPE, "")}), "a device or a pipe"),
     big_file=(tar(many(1, bytes(101))), "f0 has 101 bytes"),
@@ -225,3 +239,61 @@ async def test_builds_archive_unless_path_escapes(world):
             assert world.contexts() == []
     world.store.objects = {location: tar({"parser.py": CODE})}
     assert (await world.send(world.build_start())).fields["content_hash"] == folder.fields["content_hash"]
+
+
+@cases(tar, zipped)
+def test_links_become_copies(pack):
+    files = ONE | {"abi/a.json": b"1", "abi0": b"2"}
+    links = {"lib/b.json": (SYMTYPE, "../abi/a.json"), "data": (SYMTYPE, "abi")}
+    assert unpacked(pack(below("shop", files | links))) == files | {"lib/b.json": b"1", "data/a.json": b"1"}
+
+
+def test_zip64_has_the_same_limits(monkeypatch):
+    monkeypatch.setattr(zipfile, "ZIP_FILECOUNT_LIMIT", 0)
+    assert unpacked(zipped(ONE), SMALL) == ONE
+    large = zipped(below("d" * 200, many(30)))
+    with expect_error("directory is too large"):
+        unpacked(large[:-10] + bytes(4) + large[-6:], SMALL)  # Only the ZIP64 record has the size.
+
+
+@cases(
+    {"handler.py": CODE},
+    {"src/handler.py": CODE, "abi.json": b"1"},
+    {"shop/main.py": b"from shop import prices\n" + CODE, "shop/prices.py": b""},
+)
+def test_wrapped_folder_in_a_bucket_keeps_its_layout(files):
+    with archives.open_source(in_memory(below("a/b", files) | {"LICENSE": b""}), DEFAULT_LIMITS) as project:
+        assert dict(project) == files
+        assert project.notes == ("the project is in a/b/, so these files are not deployed: LICENSE",)
+
+
+def test_packages_of_a_wrapped_project_do_not_count():
+    files = {"index.js": b"1", "package.json": b'{"dependencies": {"ms": "2"}}'}
+    assert unpacked(zipped(below("a/a", files | below("node_modules", many(5)))), SMALL) == files
+
+
+@cases(True, False)
+def test_name_in_a_code_page_is_decoded_or_reported(has_unicode_path):
+    name = "цены.txt"
+
+    class Entry(zipfile.ZipInfo):
+        def __init__(self, path):
+            super().__init__(path)
+            field = struct.pack("<BL", 1, zlib.crc32(path.encode("cp866"))) + path.encode()
+            self.extra = (b"up" + struct.pack("<H", len(field)) + field) * has_unicode_path
+
+        def _encodeFilenameFlags(self):
+            return self.filename.encode("cp866"), self.flag_bits
+
+    with opened(zipped(ONE | {name: b"1"}, entry=Entry)) as project:
+        assert (name in project, "may be garbled" in "".join(project.notes)) == (
+            has_unicode_path,
+            not has_unicode_path,
+        )
+
+
+def test_notes_name_files_that_were_not_meant_for_the_image():
+    files = code("parser.py .env .env.example code.zip tests/a.py a.log b.log")
+    notes = upload_notes.describe_files(files.with_file(".funcignore", b"tests/\r\n*.log\r\n!b.log"))
+    starts = "the image contains .env;", "the image contains a.log, tests,", "not extracted: code.zip;"
+    assert all(note.startswith(start) for note, start in zip(notes, starts, strict=True))

@@ -1,0 +1,248 @@
+"""Ranks the files that could contain a project's event handler by what they define. No code is run.
+
+A function named `handler` or `lambda_handler` outranks the wrappers' fallbacks, such as `parse`. A file that
+another candidate uses as its helper ranks last. File names only break ties.
+"""
+
+import contextlib
+import enum
+import functools
+import posixpath
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+from typing import Final
+
+from automation.source import go_handlers, handler_files, nodejs_build_scripts, python_applications
+from automation.source.code import CHUNK_BYTES, Code
+from automation.source.entry_points import EventHandler, Likelihood
+from automation.source.handler_files import DEFAULT_HANDLER, SCRIPTS, TYPESCRIPT
+from automation.source.languages import GO, NODEJS, PYTHON, Language
+from automation.source.nodejs_modules import Script
+from automation.source.python_modules import Import, Modules
+from automation.source.web_detection import Detector
+from kn_common import textfiles
+
+_STEMS: Final = ("parser", "main", "handler", "index", "lambda_function")
+_MAX_FILES: Final = 200
+_MAX_BYTES: Final = 2 * CHUNK_BYTES
+_MAY_HAVE_HANDLER: Final = re.compile(
+    r"\b(?:handler?|lambda_handler|lambdaHandler|main|parse|default|exports|(?:im|ex)port\s*\*)(?!\w)"
+)
+_EXPORTED_HANDLER: Final = re.compile(
+    r"\b(?:exports\.|export [\w ]{1,20} |as )handler\b|\bhandler\"?: ?\(\) ?=>"
+)
+
+
+class Rank(enum.IntEnum):
+    """How clearly a file defines a handler."""
+
+    HELPER = 0
+    FALLBACK = 1
+    HANDLER = 2
+
+
+@dataclass(frozen=True, kw_only=True)
+class Candidate:
+    """A file with a function that a runtime wrapper could call."""
+
+    entry: str
+    function: str
+    rank: Rank
+    is_certain: bool = False
+    """Whether the function's parameters are those of an event handler."""
+    shadowed_by: str = ""
+    """Another function of the file, which the wrapper calls unless this one is named."""
+    imports: frozenset[str] = frozenset()
+    """The files that the function may use as helpers."""
+
+    @property
+    def is_conventional(self) -> bool:
+        """Whether the file is named like an entry file."""
+        return PurePosixPath(self.entry).stem in _STEMS
+
+    @property
+    def name_order(self) -> tuple[int, int]:
+        """The position of the file's name among the conventional ones."""
+        return _order_by_name(self.entry)
+
+
+def rank_candidates(code: Code, language: str | None, preferred: str = "") -> list[Candidate]:
+    """Return the candidates, best first. `preferred` is the file that the names select, which wins a tie."""
+    main = find_main(code)
+    paths = list_searched_files(code, language, preferred, main)
+    reader = _Reader(_read_sources(code, paths), preferred)
+    found = [each for path in paths if (each := reader.inspect(path, is_expected=path in (preferred, main)))]
+    found = [
+        replace(each, rank=Rank.HELPER) if any(_is_helper(each, other) for other in found) else each
+        for each in found
+    ]
+    distinct: list[Candidate] = []
+    for each in sorted(found, key=lambda each: -each.rank):
+        if not any(_is_same_module(each.entry, other.entry, main) for other in distinct):
+            distinct.append(each)
+    return distinct
+
+
+def inspect_file(code: Code, path: str) -> Candidate | None:
+    """Return what one file defines, regardless of the others."""
+    return _Reader(code, path).inspect(path, is_expected=True)
+
+
+def language_of(path: str) -> Language:
+    """Return the language of a source file."""
+    return next((each for each in (PYTHON, GO) if path.endswith(each.suffixes)), NODEJS)
+
+
+def list_searched_files(code: Code, language: str | None, *expected: str) -> list[str]:
+    """Return the expected files, and then the other sources in the order of their names, up to a limit."""
+    sources = handler_files.sources(code, "", (".py", ".go", *SCRIPTS)) + handler_files.sources(
+        code, "src/", SCRIPTS
+    )
+    for folder in handler_files.python_package_folders(code):
+        sources += handler_files.sources(code, folder, (".py",))
+    paths, remaining_bytes = [path for path in expected if path], _MAX_BYTES
+    for path in sorted(sources, key=_order_by_name)[:_MAX_FILES]:
+        size = min(code.members[path].size, CHUNK_BYTES)
+        if size <= remaining_bytes and not handler_files.is_support_file(path):
+            paths.append(path)
+            remaining_bytes -= size
+    return [path for path in dict.fromkeys(paths) if language in (None, language_of(path).name)]
+
+
+def _order_by_name(path: str) -> tuple[int, int]:
+    stem = PurePosixPath(path).stem
+    return _STEMS.index(stem) if stem in _STEMS else len(_STEMS), path.count("/")
+
+
+def find_main(code: Code) -> str:
+    """Return the main file of package.json, if it exists or the project's build generates it."""
+    main = handler_files.package_main(code)
+    return main and (handler_files.resolve_script(code, main) or nodejs_build_scripts.generated_entry(code))
+
+
+def _read_sources(code: Code, paths: Sequence[str]) -> Code:
+    """Read small files in one batch. Return code in which those that were saved as UTF-16 are legible."""
+    batch = code.subset(
+        {path: path for path in paths if path in code and code.members[path].size <= CHUNK_BYTES}
+    )
+    decoded = {}
+    for path, chunks in zip(sorted(batch), batch.stream(), strict=True):
+        code.held[path] = b"".join(chunks)
+        with contextlib.suppress(textfiles.UnreadableText):
+            decoded[path] = textfiles.decode(code.held[path], path).encode(errors="replace")
+    return replace(code, held=code.held | decoded)
+
+
+def _is_helper(candidate: Candidate, user: Candidate) -> bool:
+    """Return whether a candidate is imported by one that looks at least as much like an entry point."""
+    if candidate.entry not in user.imports or user.entry in candidate.imports:
+        return False
+    is_plausible = candidate.is_certain or candidate.is_conventional
+    if user.rank is Rank.HELPER or (user.rank < candidate.rank and is_plausible):
+        return False
+    if candidate.is_certain:
+        return user.is_certain and (user.is_conventional or not candidate.is_conventional)
+    return user.is_certain or user.is_conventional
+
+
+def _is_same_module(first: str, second: str, main: str) -> bool:
+    """Return whether two files are one Go package, or a source and the output of its build."""
+    if first.endswith(".go") and second.endswith(".go"):
+        return posixpath.dirname(first) == posixpath.dirname(second)
+    is_compiled = main in (first, second) or first.endswith(TYPESCRIPT) != second.endswith(TYPESCRIPT)
+    are_scripts = first.endswith(SCRIPTS) and second.endswith(SCRIPTS)
+    return is_compiled and are_scripts and PurePosixPath(first).stem == PurePosixPath(second).stem
+
+
+def _rank(handler: EventHandler) -> Rank:
+    if handler.likelihood < Likelihood.POSSIBLE:
+        return Rank.HELPER
+    return Rank.HANDLER if handler.name.lower().endswith(DEFAULT_HANDLER) else Rank.FALLBACK
+
+
+def _choose_function(path: str, handlers: Sequence[EventHandler], imports: set[str]) -> Candidate | None:
+    """Return the best of a file's functions, which are in the order in which the wrapper tries them."""
+    best = max((each for each in handlers if each.likelihood), key=_rank, default=None)
+    return best and Candidate(
+        entry=path,
+        function=best.name,
+        rank=_rank(best),
+        is_certain=best.likelihood is Likelihood.CERTAIN,
+        shadowed_by="" if best.name in (DEFAULT_HANDLER, handlers[0].name) else handlers[0].name,
+        imports=frozenset(imports),
+    )
+
+
+class _Reader:
+    """Finds the best function in each file of one project."""
+
+    def __init__(self, code: Code, preferred: str) -> None:
+        self._preferred = preferred
+        self._code, self._python = code, python_applications.Project(Modules(code))
+
+    def inspect(self, path: str, *, is_expected: bool) -> Candidate | None:
+        """Return a file as a candidate. Only an expected file gets the benefit of the doubt."""
+        if path.endswith(".go"):  # The build chooses among the functions of the whole package.
+            is_defined = is_expected or handler_files.defines(self._code, path, DEFAULT_HANDLER)
+            is_handler = is_defined and go_handlers.has_go_event_handler(self._code, path)
+            return Candidate(entry=path, function="Handler", rank=Rank.HANDLER) if is_handler else None
+        if not (is_expected or _MAY_HAVE_HANDLER.search(self._code.text(path))):
+            return None
+        if path.endswith(".py"):
+            return self._inspect_module(path)
+        return self._inspect_script(path, is_expected=is_expected)
+
+    def _inspect_module(self, path: str) -> Candidate | None:
+        module = self._python.modules.get(path)
+        if module is None:  # It is too large to parse.
+            names = (
+                name
+                for name in python_applications.HANDLER_NAMES
+                if handler_files.defines(self._code, path, name)
+            )
+            return _choose_function(
+                path, [EventHandler(path, name, Likelihood.POSSIBLE) for name in names], set()
+            )
+        found = _choose_function(
+            path, self._python.list_handlers(path), self._python.modules.imported_files(path)
+        )
+        if found is None:
+            return None
+        # A script that runs another file's handler locally does not make that file its helper.
+        is_imported = all(isinstance(value, Import) for value in module.bindings.get(found.function, ()))
+        if is_imported and not found.is_certain:
+            found = replace(found, rank=min(found.rank, Rank.FALLBACK))
+        is_runner = is_imported or (module.main_block and not found.is_certain)
+        return replace(found, imports=frozenset()) if is_runner else found
+
+    def _inspect_script(self, path: str, *, is_expected: bool) -> Candidate | None:
+        code = self._code
+        if ".config." in posixpath.basename(path) or nodejs_build_scripts.is_unwritten_main(code, path):
+            return None
+        source = Detector(code, []).source_of(path) or handler_files.resolve_script(code, "src")
+        if is_expected and (not source or code.members[source].size > CHUNK_BYTES):
+            # Nothing is known about it, so it neither gains nor loses the first place.
+            rank = Rank.HANDLER if path == self._preferred else Rank.FALLBACK
+            return Candidate(entry=path, function=DEFAULT_HANDLER, rank=rank)
+        script, outline = Script(code, source), handler_files.outline_script(code, source)
+        found = _choose_function(path, script.list_handlers(), script.imported_files())
+        is_opaque = outline.has_unknown_exports or outline.has_spread_exports or outline.has_errors
+        is_opaque |= "default" in script.exports and script.exports["default"].parameters is None
+        is_plausible = is_expected or PurePosixPath(path).stem in _STEMS
+        if found and found.function == "default" and not (is_plausible or found.is_certain):
+            return replace(found, rank=Rank.HELPER)  # Most modules have a default export.
+        if (found and found.rank is Rank.HANDLER) or not is_opaque:
+            return found
+        # It is a bundle, passes on the exports of other files, or has a syntax error.
+        if _EXPORTED_HANDLER.search(code.text(source)) or (is_plausible and self._reaches_handler(source)):
+            return Candidate(entry=path, function=DEFAULT_HANDLER, rank=Rank.HANDLER)
+        return found or (
+            Candidate(entry=path, function=DEFAULT_HANDLER, rank=Rank.FALLBACK) if is_expected else None
+        )
+
+    def _reaches_handler(self, path: str) -> bool:
+        load = functools.cache(functools.partial(Script, self._code))
+        reachable = handler_files.reachable_files(self._code, path, lambda each: load(each).imported_files())
+        return any(DEFAULT_HANDLER in load(each).exports for each in reachable)

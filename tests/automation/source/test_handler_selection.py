@@ -1,0 +1,150 @@
+"""What a file defines selects the handler, and neither an older stack nor a running function is surprised."""
+
+import json
+
+import pytest
+
+from automation.source.entry_points import UnknownLanguage
+from automation.source.handler_selection import select
+from tests.automation.source.projects import JS, PY, code
+from tests.automation.tables import cases, expect_error
+
+PARSE, PARSE_JS = "def parse(logs): ...\n", "exports.parse = (logs) => logs;\n"
+LAMBDA = "def lambda_handler(event, context): return parse(event)\n"
+IMPORT = "from parser import parse\n"
+HELPER, HELPER_JS = {"parser.py": PARSE}, {"parser.js": PARSE_JS}
+HANDLER_TS = "import { decode } from './src';\nexport const handler = (event: any) => decode(event);"
+SOURCE = {"src/index.ts": "const parse = (block: any) => [];\nexport { parse };"}
+CONFIGURATION = {"rollup.config.base.mjs": "export const withDefaults = (options) => options;"}
+LIBRARY = {"src/index.ts": "export * from './decode';", "src/decode.ts": "export const decode = () => 1;"}
+LOCAL_RUN = "if __name__ == '__main__': main(1)\n"
+
+
+def package(main, build=None):
+    return {"package.json": json.dumps({"main": main, "scripts": {"build": build} if build else {}})}
+
+
+def selected(files, **options):
+    handler = select(code(files), **options).handler
+    return f"{handler.entry} {handler.function}".strip()
+
+
+@cases(
+    helper=(HELPER | {"handler.py": IMPORT + PY}, "handler.py", "parser.py"),
+    any_name=(HELPER | {"app.py": PY}, "app.py", "parser.py"),
+    source_folder=(HELPER | {"src/app.py": PY}, "src/app.py", "parser.py"),
+    other_language=(HELPER | {"index.js": JS}, "index.js", "parser.py"),
+    go=(HELPER | {"a.go": "package a\nfunc Handler(event any) {}"}, "a.go", "parser.py"),
+    byte_order_mark=(HELPER | {"handler.py": f"\ufeff{PY}"}, "handler.py", "parser.py"),
+    utf_16=(HELPER | {"handler.py": PY.encode("utf-16")}, "handler.py", "parser.py"),
+    syntax_error=(HELPER | {"handler.py": "def handler(event)\n  pass"}, "handler.py", "parser.py"),
+    script_syntax_error=(HELPER_JS | {"app.mjs": "export const handler = (e => {"}, "app.mjs", "parser.js"),
+    imported_fallback=(HELPER | {"app.py": IMPORT + LAMBDA}, "app.py lambda_handler", "parser.py"),
+    own_fallback=({"app.py": f"def main(): ...\n{LAMBDA}"}, "app.py lambda_handler", "app.py"),
+    two_fallbacks=(
+        HELPER | {"main.py": f"{IMPORT}def handle(block): parse(block)"},
+        "main.py handle",
+        "parser.py",
+    ),
+    main=(HELPER_JS | package("lib/a.js") | {"lib/a.js": JS}, "lib/a.js", "parser.js"),
+    default_export=(
+        HELPER_JS
+        | {"index.js": "const p = require('./parser');\nmodule.exports = (block) => p.parse(block)"},
+        "index.js",
+        "parser.js",
+    ),
+    library=(
+        LIBRARY | package("dist/cjs/index.js", "rollup") | {"handler.ts": HANDLER_TS},
+        "handler.ts",
+        "dist/cjs/index.js",
+    ),
+    bundled_library=(
+        LIBRARY | package("dist/lib.js", "rollup") | {"handler.ts": HANDLER_TS},
+        "handler.ts",
+        "dist/lib.js",
+    ),
+    default_main=(SOURCE | package("index.js", "rollup -c"), "src/index.ts", "index.js"),
+    dockerfile=({"lambda_function.py": LAMBDA, "Dockerfile": ""}, "lambda_function.py", "Dockerfile"),
+)
+def test_definition_overrules_name_only_with_new_defaults(files, by_definition, by_name):
+    assert (selected(files), selected(files, by_definition=False)) == (by_definition, by_name)
+
+
+@cases(
+    tie=({"parser.py": PY, "handler.py": PY}, "parser.py"),
+    local_runner=(HELPER | {"main.py": f"{IMPORT}def main(path): parse(path)\n{LOCAL_RUN}"}, "parser.py"),
+    trial_script=({"app.py": PY, "run.py": "from app import handler\nhandler({})"}, "app.py"),
+    log_handler=(HELPER | {"log.py": "handler = logging.StreamHandler()"}, "parser.py"),
+    signal_handler=(HELPER | {"stop.py": "def handler(signum, frame): ..."}, "parser.py"),
+    own_helper=({"parser.py": f"import swaps\n{PARSE}", "swaps.py": "def handler(log): ..."}, "parser.py"),
+    test=(HELPER | {"test_it.py": PY}, "parser.py"),
+    reexport=({"index.js": "module.exports = require('./app')", "app.js": JS}, "index.js"),
+    built=(package("dist/bundle.js", "webpack") | {"src/app.ts": HANDLER_TS}, "dist/bundle.js"),
+    built_into_top=(SOURCE | package("index.js", "esbuild --outfile=index.js"), "index.js"),
+    unknown_main=(HELPER_JS | package("dist/bundle.js", "webpack"), "parser.js"),
+    program=({"server.py": PARSE, "Dockerfile": ""}, "Dockerfile"),
+    rejected_helper=({"parser.py": "def decode(log): ...", "handler.py": PY}, "handler.py"),
+    rejected_configuration=(SOURCE | CONFIGURATION | package("index.js", "rollup -c"), "src/index.ts"),
+    configuration_and_build=(SOURCE | CONFIGURATION | package("dist/index.js", "rollup -c"), "dist/index.js"),
+    no_conventional_name=({"blocks.py": PARSE, "abi.py": ""}, "blocks.py"),
+)
+def test_all_stacks_agree(files, entry):
+    assert (selected(files), selected(files, by_definition=False)) == (entry, entry)
+
+
+@cases(
+    (HELPER | {"a.py": PY, "b.py": PY}, "for a.py, set `handler: a.handler`; for b.py"),
+    ({"main.py": PY, "index.js": JS}, "are in different languages"),
+    ({"package.json": '{"main": "lib/a.js",}', "lib/a.js": JS}, "package.json is not valid JSON: … line 1"),
+    ({"handler.py.txt": PY, "README.md": ""}, "files found: README.md, handler.py.txt"),
+)
+def test_rejection_names_what_was_found(files, problem):
+    with expect_error(problem, UnknownLanguage):
+        select(code(files))
+
+
+@cases("handler", "process")
+def test_function_name_selects_the_file_that_defines_it(name):
+    assert selected(HELPER | {"app.py": f"def {name}(event): ..."}, named=name) == "app.py"
+
+
+@cases(
+    (HELPER | {"handler.py": IMPORT + PY}, "parser.handler", "parser.py", "parser.py"),
+    (HELPER | {"handler.py": PY}, "handler.handler", "handler.py", "handler.py"),
+    ({"parser.py": PY, "handler.py": PY}, "handler.handler", "handler.py", "parser.py"),
+    ({"parser.py": "A = 1", "handler.py": PY}, "parser.handler", "handler.py", "handler.py"),
+    ({"a.py": PY, "b.py": f"import a\n{PY}"}, "a.handler", "a.py", "a.py"),
+    ({"app.py": PARSE + LAMBDA}, "app.handler", "app.py", "app.py"),
+    ({"app.py": LAMBDA, "Dockerfile": ""}, "Dockerfile", "Dockerfile", "Dockerfile"),
+    (package("b.js") | {"a.js": JS, "b.js": JS}, "a.handler", "b.js", "b.js"),
+    (package("b.js") | {"a.js": JS, "b.js": PARSE_JS}, "a.handler", "a.js", "b.js"),
+    (SOURCE | package("index.js", "make"), "index.handler", "index.js", "index.js"),
+)
+def test_existing_function_keeps_its_entry(files, running, with_defaults, without):
+    assert selected(files, running=running) == with_defaults
+    assert selected(files, running=running, by_definition=False) == without
+
+
+@pytest.mark.parametrize(
+    ("defaults", "chosen", "other"),
+    [("", "parser.parse", "handler.handler"), ("v0.5", "handler.handler", "parser.parse")],
+)
+async def test_reply_names_the_candidates_even_without_a_build(make_world, defaults, chosen, other):
+    world = make_world(defaults=defaults)
+    world.put(PARSE.encode())
+    world.put(PY.encode(), "handler.py")
+    first = world.start()
+    world.complete(first)
+    for reply in (first, world.start()):
+        (note,) = reply.fields["notes"]
+        assert f"the entry point is {chosen}" in note
+        assert f"other candidates: {other}" in note
+
+
+async def test_function_follows_its_handler_to_another_file(make_world):
+    world = make_world(defaults="v0.5")
+    world.roll_out()
+    world.put(PARSE.encode())
+    world.put((IMPORT + LAMBDA).encode(), "app.py")
+    world.roll_out()
+    assert world.recorded.deployment.handler == "app.lambda_handler"
