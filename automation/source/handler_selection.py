@@ -6,6 +6,8 @@ decides, unless its file would be rejected, or is only a helper of the running e
 """
 
 import contextlib
+import posixpath
+import re
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -18,7 +20,12 @@ from automation.source import (
     nodejs_build_scripts,
 )
 from automation.source.code import Code
-from automation.source.entry_points import DETECTION_VERSION, UnknownLanguage, ambiguity_error
+from automation.source.entry_points import (
+    DETECTION_VERSION,
+    AmbiguousEntryPoint,
+    UnknownLanguage,
+    ambiguity_error,
+)
 from automation.source.handler_candidates import Candidate, Rank, language_of
 from automation.source.handler_files import DEFAULT_HANDLER, wrapper_handler_name
 from automation.source.handler_signatures import validate_signature
@@ -82,6 +89,16 @@ def select(
         may_choose and own and own.rank is Rank.HANDLER and (chosen.function or not own.shadowed_by)
     )
     notes = _describe_choice(code, chosen, ranked, is_kept=bool(kept))
+    if own and (
+        unusable := _list_unusable_files(code, own, ranked, running if version == _RUNS_HANDLER else "")
+    ):
+        problem = (
+            f"no handler was found in {list_paths(unusable)}; check the file's name and its function "
+            f"`handler`, or set spec.runtime.handler to {_label(code, own.entry, own.function)} if that should run"
+        )
+        if may_choose and not kept:  # The function would keep the fallback even after the file is corrected.
+            raise AmbiguousEntryPoint(problem)
+        notes += (problem,)
     return Selection(chosen, _RUNS_HANDLER if runs_handler else DETECTION_VERSION, notes)
 
 
@@ -200,6 +217,22 @@ def _choose(
             return None  # The rejection asks for the language.
         raise ambiguity_error([(each.entry, _label(code, each.entry, each.function)) for each in rivals])
     return languages.detect(code, language, match=_to_handler(best))
+
+
+def _list_unusable_files(code: Code, chosen: Candidate, ranked: list[Candidate], running: str) -> list[str]:
+    """Return the files beside a fallback that seem meant for the handler, such as an empty handler.py."""
+    if chosen.rank is Rank.HANDLER:
+        return []
+    stems = "|".join(map(re.escape, ("handler", "lambda_function", running.rpartition(".")[0])))
+    pattern = re.compile(rf"(?:{stems})\.(?:py|[cm]?[jt]s)(?:\.txt)?", re.IGNORECASE)
+    main = handler_files.package_main(code)
+    meant = {
+        path
+        for path, size in code.sizes.items()
+        if pattern.fullmatch(path) or (path.lower() == main.lower() and (path != main or not size))
+    }
+    usable = {posixpath.splitext(each.entry)[0] for each in ranked if each.rank or each is chosen}
+    return sorted(path for path in meant - chosen.imports if posixpath.splitext(path)[0] not in usable)
 
 
 def _label(code: Code, entry: str, function: str) -> str:

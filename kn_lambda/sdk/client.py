@@ -164,7 +164,9 @@ class Client:
             if names := page.get("unreadable"):  # Otherwise they would look deleted.
                 raise Unavailable(f"cannot read the records of {', '.join(names)}; run `kn-lambda doctor`")
             functions += (
-                each for each in page["functions"] if each["third_party_id"].partition("..")[2] == suffix
+                each
+                for each in page["functions"]
+                if each["third_party_id"].partition("..")[2] == suffix and each["phase"] != "deleted"
             )
             if not page["continue"]:
                 return _to_plain(functions)

@@ -163,9 +163,11 @@ def test_missing_route_is_not_a_missing_tenant(plane, body, kind):
 
 
 def test_list_of_functions_has_all_pages_of_one_stage_or_fails(plane):
-    first, staged, last = ({"third_party_id": tenant} for tenant in ("acme", "acme..test", "shop"))
+    first, staged, last = (
+        {"third_party_id": tenant, "phase": "ready"} for tenant in ("acme", "acme..test", "shop")
+    )
     plane.answers = [
-        Response(200, {"functions": [first, staged], "continue": "next"}),
+        Response(200, {"functions": [first, staged, first | {"phase": "deleted"}], "continue": "next"}),
         Response(200, {"functions": [last], "continue": None}),
         Response(200, {"functions": [], "continue": None, "unreadable": [NAME]}),
     ]

@@ -6,8 +6,10 @@ import pytest
 
 from automation.source.entry_points import UnknownLanguage
 from automation.source.handler_selection import select
+from kn_lambda.dev.builds import prepare_command
 from tests.automation.source.projects import JS, PY, code
 from tests.automation.tables import cases, expect_error
+from tests.kn_lambda.cli_helpers import write_files
 
 PARSE, PARSE_JS = "def parse(logs): ...\n", "exports.parse = (logs) => logs;\n"
 LAMBDA = "def lambda_handler(event, context): return parse(event)\n"
@@ -101,6 +103,21 @@ def test_all_stacks_agree(files, entry):
 def test_rejection_names_what_was_found(files, problem):
     with expect_error(problem, UnknownLanguage):
         select(code(files))
+
+
+@cases(("handler.py", ""), ("Handler.py.txt", PY), ("handler.py", f"{IMPORT}def handlr(event): parse(event)"))
+def test_helper_does_not_stand_in_for_an_unusable_handler(path, text):
+    files, problem = code(HELPER | {path: text}), f"no handler was found in {path};"
+    with expect_error(f"{problem} … to parser.parse", UnknownLanguage):
+        select(files)
+    assert problem in select(files, by_definition=False).notes[-1]
+
+
+def test_dev_warns_if_an_older_stack_runs_another_handler(tmp_path):
+    folder, messages = write_files(tmp_path / "code", HELPER | {"handler.py": PY}), []
+    (tmp_path / "work").mkdir()
+    assert prepare_command(folder, tmp_path / "work", "", messages.append, {})[1] == "handler.handler"
+    assert "warning: a stack without `defaults: v0.5` runs parser.py" in messages[1]
 
 
 @cases("handler", "process")
