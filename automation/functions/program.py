@@ -343,7 +343,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
-        kept=tuple((tagged.number, tagged.revision) for tagged in state.deployments if tagged.is_tagged),
+        kept=_list_retained(state, settings),
         stable_revision=stable_revision,
         stopped=state.is_stopped,
         copies_subscription=bool(state.shutdown),
@@ -368,6 +368,21 @@ def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -
     """Return whether a callback needs the responses of an image that may not send them as events."""
     is_wrapper_known = has_wrapper(deployment) and deployment.content_hash
     return bool(settings.delivery.outcome_callback_uri) and not is_wrapper_known
+
+
+def _list_retained(state: FunctionState, settings: AutomationSettings) -> tuple[tuple[int, str], ...]:
+    """Return the revisions that Knative must not collect, although they may have no traffic.
+
+    Durable runs finish on theirs. While errors are watched, an automatic rollback returns to the stable one.
+    """
+    rollout, watched = state.rollout, 0
+    if rollout and rollout.percent == 100 and rollout.stable_revision and settings.has_defaults("v0.5"):
+        watched = rollout.stable if rollout.policy.failures and rollout.policy.failures.watch_seconds else 0
+    return tuple(
+        (each.number, each.revision)
+        for each in state.deployments
+        if each.is_tagged or (each.number == watched and each.revision)
+    )
 
 
 def _traffic_split(state: FunctionState) -> tuple[int, str]:

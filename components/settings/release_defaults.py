@@ -52,7 +52,7 @@ _V0_4: Final = {
 
 RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
     "v0.4": _V0_4,
-    "v0.5": _V0_4,
+    "v0.5": _V0_4 | {"knativeInactiveRevisions": "0"},
 }
 """Values by release and key, oldest release first. The `v` keeps YAML from reading 0.10 as 0.1."""
 

@@ -12,6 +12,8 @@ from tests.components.pulumi_mocks import ROOT, environment, is_secret, parse
 
 NEW_STACK = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
 
+KEEP_REVISIONS = {"knativeInactiveRevisions": "3"}
+
 
 def test_every_path_sets_the_same_keys():
     guide = (ROOT / "docs/get-started/install-with-pulumi.md").read_text()
@@ -49,12 +51,23 @@ def test_unknown_release_is_rejected():
         parse(defaults="0.4")
 
 
+@pytest.mark.parametrize(
+    ("keys", "retained", "warns"),
+    [({"defaults": "v0.4"}, "3", False), (NEW_STACK, "0", True), (NEW_STACK | KEEP_REVISIONS, "3", False)],
+)
+def test_preview_warns_before_knative_collects_all_inactive_revisions(keys, retained, warns):
+    declared = environment(**UNWATCHED | keys)
+
+    assert declared["backing-knative-serving"]["spec"]["config"]["gc"]["max-non-active-revisions"] == retained
+    assert any("set knativeInactiveRevisions to 3" in warning for warning in declared.warnings) == warns
+
+
 def test_only_a_cluster_without_the_key_is_told_to_set_it():
     (warning,) = environment(**UNWATCHED, storageExpiry="true").warnings
 
     assert "set defaults to v0.5" in warning
     assert (
-        environment(**UNWATCHED | NEW_STACK, storageExpiry="true").warnings
+        environment(**UNWATCHED | NEW_STACK | KEEP_REVISIONS, storageExpiry="true").warnings
         == environment("local").warnings
         == []
     )
@@ -67,11 +80,11 @@ def test_upgrade_of_the_cluster_storage_says_what_expires():
     assert "after 7 days" in warning
     assert "set storageExpiry to false" in warning
     assert environment(**keys, storageExpiry="true").warnings == [of_defaults]
-    assert environment(**keys | NEW_STACK).warnings == [warning]
+    assert environment(**keys | NEW_STACK | KEEP_REVISIONS).warnings == [warning]
 
 
 def test_preview_says_how_to_claim_an_existing_bucket():
-    (warning,) = environment(**UNWATCHED | NEW_STACK).warnings
+    (warning,) = environment(**UNWATCHED | NEW_STACK | KEEP_REVISIONS).warnings
 
     assert "nothing in it expires" in warning
     assert "set storageExpiry to true" in warning

@@ -27,9 +27,6 @@ from local.emulator.serving.statuses import (
     service_status,
 )
 
-RETAINED_REVISIONS = 10
-"""Number of revisions without traffic that a Service keeps for rollbacks."""
-
 OnTraffic = Callable[[str, str, Sequence[Target], str], None]
 """Called after each reconciliation with a Service's namespace, name, targets and newest revision."""
 
@@ -37,7 +34,14 @@ OnTraffic = Callable[[str, str, Sequence[Target], str], None]
 class ServiceController:
     """Reconciles Services. `url_of` returns the URL for a host's first label and a namespace."""
 
-    def __init__(self, store: Store, url_of: Callable[[str, str], str], on_traffic: OnTraffic) -> None:
+    def __init__(
+        self,
+        store: Store,
+        url_of: Callable[[str, str], str],
+        on_traffic: OnTraffic,
+        has_requests: Callable[[str, str], bool],
+    ) -> None:
+        self._has_requests = has_requests
         self._store = store
         self._url_of = url_of
         self._on_traffic = on_traffic
@@ -76,7 +80,8 @@ class ServiceController:
         self._store.update_status(KSERVICE, namespace, name, status)
         newest = configuration["status"].get("latestCreatedRevisionName", "")
         self._on_traffic(namespace, name, targets, newest)
-        self._delete_old_revisions(configuration, revisions, {target.revision for target in targets})
+        named = {target.get("revisionName", "") for target in route["spec"]["traffic"]}
+        self._delete_old_revisions(configuration, revisions, named | {target.revision for target in targets})
 
     def _reconcile_configuration(self, ksvc: Json, revisions: dict[str, Json]) -> Json:
         configuration = self._ensure(CONFIGURATION, configuration_of(ksvc))
@@ -154,13 +159,14 @@ class ServiceController:
     def _delete_old_revisions(
         self, configuration: Json, revisions: dict[str, Json], routed: set[str]
     ) -> None:
-        """Delete the oldest unused revisions."""
+        """Delete the unused revisions, as Knative does with `knativeInactiveRevisions: 0`."""
         status = configuration["status"]
         in_use = routed | {status.get("latestCreatedRevisionName"), status.get("latestReadyRevisionName")}
-        unused = [name for name, _ in _sort_by_generation(revisions) if name not in in_use]
-        for name in unused[: max(0, len(unused) - RETAINED_REVISIONS)]:
-            with contextlib.suppress(ApiError):
-                self._store.delete(REVISION, configuration["metadata"]["namespace"], name)
+        for name in sorted(revisions.keys() - in_use):
+            address = key(revisions[name])
+            if not self._has_requests(*address):  # There is no queue-proxy that would complete them.
+                with contextlib.suppress(ApiError):
+                    self._store.delete(REVISION, *address)
 
 
 def _previous_targets(route: Json, revisions: Mapping[str, Json]) -> list[Target]:

@@ -40,7 +40,7 @@ class Serving:
         self._images = images
         self._options = options
         self.gateway = Gateway(self._find, port)
-        self._controller = ServiceController(store, self._url, self._set_traffic)
+        self._controller = ServiceController(store, self._url, self._set_traffic, self._has_requests)
         self._routes = Routes()
         self._revisions: dict[Key, RevisionRuntime] = {}
         self._needed: dict[Key, frozenset[str]] = {}
@@ -119,6 +119,10 @@ class Serving:
             for address, revision in self._revisions.items():
                 if address[0] == namespace and revision.service == name:
                     revision.needed = address[1] in needed
+
+    def _has_requests(self, namespace: str, name: str) -> bool:
+        revision = self._revisions.get((namespace, name))
+        return bool(revision and revision.throttler.concurrency)
 
     def _find(self, address: Key) -> RevisionRuntime | None:
         split = self._routes.find(address)

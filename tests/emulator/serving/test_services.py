@@ -29,7 +29,7 @@ async def test_new_service_has_knative_status(fn):
     assert revision.pods()[0].get()["spec"]["containers"][0]["image"] == image
     fn.patch(metadata={"labels": {"team": "a"}})
     assert (await fn.deploy("two")).name == "fn-00002", "only a changed template makes a revision"
-    assert revision.get()
+    await eventually_async(lambda: not revision.get())
 
 
 async def test_rollout_drains_without_losing_requests(fn):
@@ -45,7 +45,7 @@ async def test_rollout_drains_without_losing_requests(fn):
         await clients
         await eventually_async(lambda: not second.pods())
     assert (await long)["version"] == "one"
-    await eventually_async(lambda: not old.pods())
+    await eventually_async(lambda: not (old.pods() or old.get()))
 
 
 async def test_failed_revision_never_gets_traffic(fn):
