@@ -86,6 +86,7 @@ from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.manager import StageManager
 from automation.status import schedules
 from automation.status.backlogs import Backlogs, FunctionQueues
+from automation.status.failure_causes import FailureCauses
 from automation.status.live_status import LiveStatus
 from automation.status.tenant_usage import TenantUsage
 from automation.tenants import deletion
@@ -126,7 +127,9 @@ class Automation:
         identity = close_last(deps.pod_identity(deps.pod_logs.pods, system))
         state_readers = close_last(BoundedExecutor(what="functions are being read", system=system))
         self._states = FunctionStateCache(deps.names.read, state_readers, system)
-        self.lookups = FunctionLookups(settings, deps.names, self._states, identity, self.readers)
+        self.lookups = FunctionLookups(
+            settings, deps.names, self._states, identity, self.readers, deps.capacity
+        )
         self._readiness = close_last(
             ReadinessChecks({"storage": self._check_storage, "state": deps.stacks.check}, system)
         )
@@ -245,6 +248,7 @@ class Automation:
             broker=deps.broker,
             settings=settings,
             journals=deps.objects,
+            find_shortage=deps.capacity.find,
             tenants=deps.tenants,
             system=system,
         )
@@ -260,6 +264,7 @@ class Automation:
             seconds=seconds,
             durable=durable,
             require_trigger=deps.triggers.require_ready,
+            find_shortage=deps.capacity.find,
             checks_responses=settings.tenants.isolation,
             system=system,
         )
@@ -273,6 +278,13 @@ class Automation:
             system=system,
         )
         close_first(self.callbacks)
+        self._failure_causes = FailureCauses(
+            process_exits=self.process_exits,
+            capacity=deps.capacity,
+            get_state=self._states.get_async,
+            record=self.runs.add,
+            system=system,
+        )
         self._invocations: InvocationHandler = InvocationHandler(
             invoker=self.invoker,
             signed_invocations=SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system),
@@ -338,6 +350,7 @@ class Automation:
             durable=self.durable_runs,
             job_runs=deps.job_runs,
             process_exits=self.process_exits,
+            capacity=deps.capacity,
         )
         close_last(self.live_status)
         self.drift = DriftChecker(
@@ -383,7 +396,7 @@ class Automation:
             if event.meta.dry_run:
                 return replies.planned_notice(event)
             if event.outcome:
-                await self.callbacks.report(event, event.outcome)
+                await self.callbacks.report(event, await self._failure_causes.explain(event, event.outcome))
             return replies.acknowledged(event.kind)
         if isinstance(event, Invocation) and "schedule" in event.metadata and not event.meta.dry_run:
             self.schedules.record(event.function, str(event.metadata["schedule"]))

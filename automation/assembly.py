@@ -36,6 +36,7 @@ from typing import Final
 
 from automation import secret_rotation
 from automation.app import Automation
+from automation.background.container_restarts import RESTART_CHECK_SECONDS, ContainerRestarts
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
 from automation.background.image_cleanup import ImageCleanup
@@ -61,6 +62,7 @@ from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind
 from automation.functions.inputs import ImageScanned, ReplayTestEnded
 from automation.invocations import delayed_events
+from automation.invocations.capacity_monitor import CAPACITY_SECONDS
 from automation.invocations.custom_events import MAX_CONCURRENT_DELIVERIES
 from automation.invocations.local_statistics import POLL_SECONDS as SAMPLE_SECONDS
 from automation.invocations.local_statistics import InvocationCounter
@@ -387,6 +389,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)
     index_repair = IndexRepair(deps.objects, deps.runs, clock, deps.renewals.is_rolling_update)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
+    restarts = ContainerRestarts(deps.pod_logs.pods, deps.services.set_image, deps.system.now)
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
         PeriodicTask(
@@ -401,6 +404,8 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
+        PeriodicTask("container restarts", restarts.run_once, RESTART_CHECK_SECONDS),
+        PeriodicTask("capacity", deps.capacity.run_once, CAPACITY_SECONDS),
         PeriodicTask(LOGS, automation.collector.run_once, log_seconds),
         PeriodicTask(
             "failure records",

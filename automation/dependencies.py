@@ -26,6 +26,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.names import FunctionNames
 from automation.functions.state import FunctionState
+from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.custom_events import DeadLetterSink
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.invoker import FunctionClient
@@ -215,6 +216,7 @@ class Dependencies:
             sends_to_broker=settings.switching_to != AMQP,
         )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
+        self.capacity = CapacityMonitor(self.pod_logs.pods, self.services.list_rejected_revisions)
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)

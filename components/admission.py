@@ -44,6 +44,7 @@ class Admission(BaseComponent):
             ),
             "labels": manifests.label_policy(f"{args.namespace}-labels", args.namespace),
             "secrets": manifests.secret_policy(f"{args.namespace}-secrets", args.namespace),
+            "pods": manifests.pod_policy(f"{args.namespace}-pods", args.namespace),
         }
         for key, policy in policies.items():
             resource = self._add(f"{key}-policy", policy)

@@ -22,6 +22,7 @@ from service.config.settings import Settings, TracingSettings, read
 from service.config.variables import SettingsError
 from service.observability.collectors import (
     CallbackCollector,
+    capacity_metrics,
     drift_metrics,
     durable_run_metrics,
     failing_function_metrics,
@@ -55,6 +56,9 @@ def application(settings: Settings, pod_identity: type[PodIdentity] = PodIdentit
     metrics.watch_state(automation.deps.stacks.is_unsafe)
     metrics.restricted_registry.register(
         CallbackCollector(failing_function_metrics, lambda: automation.health_monitor)
+    )
+    metrics.restricted_registry.register(
+        CallbackCollector(capacity_metrics, lambda: automation.deps.capacity.shortages)
     )
     metrics.registry.register(
         CallbackCollector(periodic_task_metrics, lambda: automation.periodic_tasks.tasks)

@@ -143,7 +143,9 @@ class TinyServer:
                     self.end_headers()
                     self._stream(response.stream)
                     return
-                data = json.dumps(response.body).encode()
+                data = (
+                    response.body if isinstance(response.body, bytes) else json.dumps(response.body).encode()
+                )
                 self.send_header("Content-Length", str(len(data)))
                 self.end_headers()
                 self.wfile.write(data)

@@ -3,12 +3,13 @@
 import asyncio
 import contextlib
 from collections.abc import Mapping
+from functools import partial
 from itertools import islice
 from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer import messages
-from automation.consumer.function_responses import add_outcome, check_response
+from automation.consumer.function_responses import add_outcome, await_restart, check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
@@ -56,7 +57,7 @@ class Attempts:
             response, functions = await self._find_subscribers(routable, message.body, destination)
             await self._start_subscribers(routable, functions, len(message.body))
             return response
-        response = await self._request(destination, headers, message.body)
+        response = await await_restart(partial(self._request, destination, headers, message.body))
         function = destination.function
         if not (response.is_success or (function and not is_retryable_status(response.status))):
             return response

@@ -12,7 +12,7 @@ from automation.consumer import backoff, messages
 from automation.consumer.attempts import Attempts
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.config import DEAD_LETTERED, DELIVERED
-from automation.consumer.function_responses import forbid_retries, has_handler_failed
+from automation.consumer.function_responses import forbid_retries, has_found_no_instance, has_handler_failed
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.memory import Memory
@@ -27,7 +27,7 @@ from automation.events.amqp_message import AmqpMessage
 from components.manifests.trigger import MAX_PARALLELISM
 
 _POSTPONE_STEP: Final = 3
-"""The step of the backoff after which an event whose function has no known name is tried again."""
+"""The step of the backoff for an event whose function has no known name, or no capacity."""
 _NO_SETTINGS: Final = FunctionSettings()
 
 
@@ -130,7 +130,8 @@ class Deliveries:
             self.settings.expire(destination.settings_url)
             if target.attempts == 1:
                 response = forbid_retries(response)
-            if retry := self._plan_retry(target, response, progress, slot):
+            retry = await self._plan_wait(target, response, progress)
+            if retry := retry or self._plan_retry(target, response, progress, slot):
                 copy = self.copy(message, target, progress._replace(retries=retry.used))
                 delay = self._config.backoff_seconds(retry.step)
                 hold_seconds = delay if retry.holds_slot else 0.0
@@ -159,6 +160,14 @@ class Deliveries:
             for key in (target.subscriber.key, self._replica.queues.internal):
                 self._replica.backlogs.pause_senders(key)
         self._count(destination, DEAD_LETTERED, progress)
+
+    async def _plan_wait(self, target: Target, response: HttpResponse, progress: Progress) -> _Retry | None:
+        """Return a retry that uses up no attempt, if the function waited for capacity during a delivery."""
+        if not (target.destination.function and has_found_no_instance(response)):
+            return None
+        current = await self.settings.refresh(target.destination.settings_url)
+        has_waited = target.settings.waits_for_capacity or current.waits_for_capacity
+        return _Retry(progress.retries, _POSTPONE_STEP, holds_slot=True) if has_waited else None
 
     def _plan_retry(
         self, target: Target, response: HttpResponse, progress: Progress, slot: str

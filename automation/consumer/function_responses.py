@@ -1,8 +1,9 @@
 """Checks and completes a function's response to a delivery, in both delivery modes."""
 
+import asyncio
 import datetime
 import json
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 from automation.concurrency import large_payloads
@@ -15,10 +16,26 @@ from automation.events.http_event import structured_attributes
 from automation.events.model import FunctionId
 from automation.events.outcome_events import InvocationIds, build_response
 from automation.invocations.function_events import check_event, is_event, parsing_cost
-from automation.invocations.gateway_errors import was_function_reached
+from automation.invocations.gateway_errors import (
+    MAX_RESTART_SECONDS,
+    RESEND_SECONDS,
+    is_activator_timeout,
+    is_restarting,
+    was_function_reached,
+)
 
 _MAX_PLAIN_RESULT_BYTES: Final = 64 * 1024
 """Larger bodies would block the event loop while they are parsed."""
+
+
+async def await_restart(send: Callable[[], Awaitable[HttpResponse]]) -> HttpResponse:
+    """Repeat a request while its instance restarts, so that another event's crash uses up no attempt."""
+    for _ in range(round(MAX_RESTART_SECONDS / RESEND_SECONDS)):
+        response = await send()
+        if not is_restarting(response.status, response.body):
+            break
+        await asyncio.sleep(RESEND_SECONDS)
+    return response
 
 
 async def check_response(function: FunctionId, response: HttpResponse) -> HttpResponse:
@@ -64,8 +81,14 @@ def has_handler_failed(response: HttpResponse) -> bool:
     status, headers, body = response
     if status in (502, 503):  # A wrapper responds with 503 only if it has not called the handler.
         return not is_event(headers) and was_function_reached(status, body)
-    is_unreached = status in (0, 404, 429) or body.startswith(b"activator request timeout")
+    is_unreached = status in (0, 404, 429) or is_activator_timeout(status, body)
     return is_retryable_status(status) and not is_unreached
+
+
+def has_found_no_instance(response: HttpResponse) -> bool:
+    """Return whether a delivery has failed on the way to a function's wrapper."""
+    is_from_instance = is_event(response.headers) or has_handler_failed(response)
+    return is_retryable_status(response.status) and not is_from_instance
 
 
 def forbid_retries(response: HttpResponse) -> HttpResponse:

@@ -35,6 +35,8 @@ class FunctionSettings(NamedTuple):
     """`spec.retries.attempts`, or 0 if it is not set."""
     deleted_at: float = 0.0
     """The Unix time at which this replica noticed that a function of this name was deleted."""
+    waits_for_capacity: bool = False
+    """Whether the cluster has no room for an instance that the function needs."""
 
 
 class FunctionSettingsCache:
@@ -87,6 +89,7 @@ class FunctionSettingsCache:
                 has_default_name="renamed_to" not in fields,
                 has_record=True,
                 attempts=int(fields.get("attempts", 0)),
+                waits_for_capacity="waits_for_capacity" in fields,
             )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):
@@ -95,6 +98,7 @@ class FunctionSettingsCache:
                 settings = settings._replace(
                     has_default_name=bool(settings.has_default_name),
                     has_record=False,
+                    waits_for_capacity=False,
                     deleted_at=self._system.time() if settings.has_record else settings.deleted_at,
                 )
             elif settings.has_record is False:

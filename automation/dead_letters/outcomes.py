@@ -69,6 +69,9 @@ def build_outcome(
     # A scheduler takes the first result for the final one.
     context = {} if will_replay else _read_context(dead_letter)
     ids = InvocationIds.read(function, info.attributes)
+    if message == causes.INTERRUPTED:  # The control plane records the run, which no wrapper has reported.
+        cause = {"causationsource": ids.source, "causationtype": ids.event_type}
+        ids = ids._replace(extensions={**ids.extensions, **cause})
     # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
     outcome = build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
     if not is_discarded:

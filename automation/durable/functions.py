@@ -32,6 +32,7 @@ from automation.events.outbox_events import derive_event_id
 from automation.events.types import TYPE_PREFIX
 from automation.functions import revisions
 from automation.functions.replies import ACCEPTED
+from automation.functions.shortages import Shortage
 from automation.functions.state import Deployment, FunctionState
 from automation.invocations import messages, responses
 from automation.invocations.chains import Chain
@@ -84,7 +85,9 @@ class DurableFunctions:
         journals: ObjectStore,
         system: System = REAL,
         tenants: TenantRecords | None = None,
+        find_shortage: Callable[[FunctionId], Shortage | None] = lambda function: None,
     ) -> None:
+        self._find_shortage = find_shortage
         self._tenants = tenants
         self._system = system
         self._find_state = find_state
@@ -255,6 +258,8 @@ class DurableFunctions:
             return InvocationOutcome(is_unreached=True, obstacle=obstacle)
         except (ResponseWithheld, InvocationInterrupted) as error:
             return InvocationOutcome.failure("Runtime.ExitError", str(error))
+        if response is None and (shortage := self._find_shortage(call.function)):
+            return InvocationOutcome(is_unreached=True, obstacle=shortage.message)
         if response is None:
             return InvocationOutcome.failure(
                 "Sandbox.Timedout", f"the function did not respond within {seconds:.0f} s"

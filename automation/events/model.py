@@ -523,6 +523,9 @@ class Outcome:
     will_replay: bool
     is_event_discarded: bool = False
     """Whether the failed event has no dead letter, because its tenant is above its share."""
+    event_source: str = ""
+    event_type: str = ""
+    """The other attributes of the invoking event, if the function has crashed."""
     context_id: str
     """Scheduler context of the run. Empty if the scheduler does not wait for it."""
     entries: JsonText

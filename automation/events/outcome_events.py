@@ -40,6 +40,7 @@ class InvocationIds(NamedTuple):
     correlation_id: str
     extensions: Mapping[str, str]
     """Further attributes of the response event."""
+    event_type: str = ""
 
     @classmethod
     def read(cls, function: FunctionId, attributes: Mapping[str, str]) -> Self:
@@ -54,6 +55,7 @@ class InvocationIds(NamedTuple):
             invocation_id=original.get("invocationId") or event_id,
             correlation_id=attributes.get("correlationid") or event_id,
             extensions={**inherited, TENANT_ATTRIBUTE: function.third_party_id},
+            event_type=original.get("type", ""),
         )
 
 

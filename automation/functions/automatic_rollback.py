@@ -36,6 +36,10 @@ def rollback_reason(rollout: Rollout, observation: RolloutObserved, now: datetim
         return rate_failure
     if observation.ready:
         return ""
+    # Once the pod is gone, Knative has only the end of its log, or nothing.
+    is_explained = observation.is_diagnosed or observation.cut_off or observation.unprotected
+    if rollout.failure and not is_explained:
+        return rollout.failure
     # If two revisions fail in a row, the condition is older than the second revision.
     if observation.failed_since is not None and (
         observation.final or now - max(observation.failed_since, rollout.began_at) >= FAILURE_GRACE

@@ -27,6 +27,8 @@ class Reason(enum.StrEnum):
     REVISION_FAILED = "RevisionFailed"
     NODE_FAILED = "NodeFailed"
     """Also applies to an environment."""
+    CAPACITY = "WaitingForCapacity"
+    """Also applies to an environment."""
     UNDELIVERED = "EventsUndelivered"
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"

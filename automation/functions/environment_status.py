@@ -9,6 +9,7 @@ from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
 from automation.functions.missed_work import DeadLetterReport, share_conditions
 from automation.functions.remedies import trigger_remedies
+from automation.functions.shortages import Shortage, fleet_shortage_conditions
 from components.manifests import storage_volume
 
 _DEPENDENCY_NAMES: Final = {
@@ -43,6 +44,8 @@ class EnvironmentObservations:
     """Why dependencies are unavailable, by name."""
     failed_nodes: Sequence[str] = ()
     """The nodes that are not ready, and have pods of functions."""
+    shortages: Mapping[str, Shortage] = field(default_factory=dict)
+    """The functions that wait for capacity, by name."""
     broker: str = ""
     """Why the Broker does not accept events."""
     callback_errors: Sequence[str] = ()
@@ -76,6 +79,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         Condition(reason=Reason.NODE_FAILED, title=f"The node {node} is not ready", remedies=doctor)
         for node in observed.failed_nodes
     ]
+    conditions += fleet_shortage_conditions(observed.shortages)
     conditions += [
         Condition(
             reason=Reason.DEPENDENCY,

@@ -192,6 +192,8 @@ class RolloutObserved:
     """Whether it has failed the probe of its public address."""
     message: str = ""
     """Message from Knative about a revision that is not ready."""
+    is_diagnosed: bool = field(default=False, compare=False)
+    """Whether the message was derived from a failed pod instead."""
     at: datetime.datetime | None = None
     """Time of the observation, which a busy replica may process minutes later. None means now."""
     spec_version: str = field(default="", compare=False)

@@ -51,13 +51,14 @@ def assess_failures(pods: Sequence[Json]) -> NodeFailures:
 
 def _awaits_replacement(lost: Json, instances: Iterable[Json]) -> bool:
     wanted = [pod for pod in instances if "deletionTimestamp" not in pod["metadata"]]
-    if any(map(_is_ready, wanted)):
+    if any(map(is_ready, wanted)):
         return False
     # An evicted pod stays until its node returns. It is not the reason for a later cold start.
     deadline = lost["metadata"].get("deletionTimestamp")
     return not deadline or any(pod["metadata"]["creationTimestamp"] <= deadline for pod in wanted)
 
 
-def _is_ready(pod: Json) -> bool:
+def is_ready(pod: Json) -> bool:
+    """Return whether a trimmed pod accepts requests."""
     containers = pod["status"].get("containerStatuses") or [{}]
     return FAILED_NODE not in pod and all(container.get("ready") for container in containers)

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from automation.functions.printed_lines import remove_invocations
+from automation.functions.shortages import QUOTA_FULL
 from components.manifests.function import CONTAINER
 from monitor.build_log import clean, tail
 from monitor.pod_status import PULL_FAILURES
@@ -20,6 +21,8 @@ Json = Mapping[str, Any]
 
 
 REVISION_LABEL: Final = "serving.knative.dev/revision"
+QUEUE_PROXY: Final = "queue-proxy"
+_TMP_FULL: Final = re.compile(r'EmptyDir volume "tmp" exceeds the limit "(\w+)"')
 _GRACEFUL_EXIT_CODES: Final = frozenset({0, 128 + signal.SIGTERM})
 """Exit codes of a pod that is being deleted."""
 _CREATE_FAILURES: Final = frozenset({"CreateContainerConfigError", "CreateContainerError"})
@@ -51,9 +54,14 @@ class ProcessExit(NamedTuple):
     why: str
     """Such as `out of memory (limit 512Mi); raise spec.resources.limits.memory`."""
     has_restarted: bool
-    """Whether the container has restarted."""
+    """Whether the container has restarted, or its pod is replaced."""
     revision: str = ""
     """Name of the Knative revision. Empty for the pod of a Job run."""
+
+    @property
+    def interruption(self) -> str:
+        """The error of an invocation that was running."""
+        return f"the function exited during this invocation: {self.why}"
 
 
 class PodFailure(NamedTuple):
@@ -90,10 +98,16 @@ def rejection_event_selector(job: str) -> str:
     return f"involvedObject.kind=Job,involvedObject.name={job},reason=FailedCreate"
 
 
+def find_exceeded_quota(message: str) -> str:
+    """Return the name and the figures of the ResourceQuota in the API server's rejection, or ""."""
+    return message.partition(" is forbidden: exceeded quota: ")[2].removesuffix(".")
+
+
 def rejection_message(events: Iterable[Json]) -> str:
     """Return why the latest of these events rejects a pod, such as a quota, or an empty string."""
     last: Json = max(events, key=lambda event: event.get("lastTimestamp") or "", default={})
-    reason = str(last.get("message", "")).removeprefix("Error creating: ").rpartition("is forbidden: ")[2]
+    message = str(last.get("message", "")).removeprefix("Error creating: ")
+    reason = QUOTA_FULL if find_exceeded_quota(message) else message.rpartition("is forbidden: ")[2]
     return f"the cluster rejected the pod: {reason}" if reason else ""
 
 
@@ -136,11 +150,17 @@ def process_exits(pod: Json) -> Iterator[ProcessExit]:
     """Yield the last exit of the function's container, unless its pod was being deleted."""
     container = status_of_container(pod, CONTAINER)
     termination = last_termination(container)
-    if termination.get("finishedAt") and not (
+    revision = pod["metadata"].get("labels", {}).get(REVISION_LABEL, "")
+    if pod.get("status", {}).get("reason") == "Evicted" and container:
+        # The kubelet may have removed the container, and then knows no time for it.
+        finished_at = container["state"].get("terminated", {}).get("finishedAt")
+        if evicted_at := finished_at or condition(pod, "Ready").get("lastTransitionTime"):
+            why = _describe_eviction(pod["status"].get("message", ""))
+            yield ProcessExit(datetime.datetime.fromisoformat(evicted_at), why, True, revision)
+    elif termination.get("finishedAt") and not (
         "deletionTimestamp" in pod["metadata"] and termination["exitCode"] in _GRACEFUL_EXIT_CODES
     ):
         at = datetime.datetime.fromisoformat(termination["finishedAt"])
-        revision = pod["metadata"].get("labels", {}).get(REVISION_LABEL, "")
         cause, last_message = _describe_termination(pod, termination)
         yield ProcessExit(
             at,
@@ -199,6 +219,12 @@ def _describe_termination(pod: Json, termination: Json) -> tuple[str, str]:
     if code > 128 and code - 128 in set(signal.Signals):
         cause = f"signal {signal.Signals(code - 128).name}"
     return cause, _last_error_line(log)
+
+
+def _describe_eviction(message: str) -> str:
+    if match := _TMP_FULL.search(message):
+        return f"evicted, because /tmp exceeded its limit of {match[1]}; delete temporary files after use"
+    return f"evicted: {message.partition('. ')[0]}"
 
 
 def _memory_limit_note(pod: Json) -> str:

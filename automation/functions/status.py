@@ -37,14 +37,21 @@ from automation.functions.remedies import (
     trigger_remedies,
 )
 from automation.functions.rollback_evidence import Outcome, count_evidence
+from automation.functions.shortages import Shortage, shortage_conditions
 
 FAILING: Final = "failing"
-"""State of a running function whose invocations fail, whose events are not delivered, or whose address or
-node is down.
+"""State of a running function whose invocations fail, whose events are not delivered, whose address or
+node is down, or for which the cluster has no room.
 """
 _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Matches the file and line in Python and Node.js errors about code that cannot be loaded."""
-_UNAVAILABLE: Final = (Reason.NODE_FAILED, Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
+_UNAVAILABLE: Final = (
+    Reason.NODE_FAILED,
+    Reason.CAPACITY,
+    Reason.UNDELIVERED,
+    Reason.CALLS_FAILED,
+    *ADDRESS_REASONS,
+)
 """Reasons that make a ready function FAILING, at the level FAILED."""
 
 
@@ -69,6 +76,7 @@ class Observed:
     """Whether its Knative Service is known not to exist."""
     failed_node: str = ""
     """The node whose failure has left the function without a ready instance."""
+    shortage: Shortage | None = None
     backlog: Backlog | None = None
     dead_letters: DeadLetterReport = field(default_factory=DeadLetterReport)
     missed_schedules: Mapping[str, datetime.datetime] = field(default_factory=dict)
@@ -363,6 +371,7 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             note="Kubernetes replaces the instance on another node.",
             remedies=(Remedy(label="Check the environment", command="doctor", page="platform"),),
         )
+    yield from shortage_conditions(observed.shortage)
     if observed.is_missing:
         yield Condition(
             reason=Reason.UNDELIVERED,

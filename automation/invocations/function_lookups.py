@@ -8,6 +8,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
 from automation.functions import program
 from automation.functions.state import FunctionState
+from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.invoker import require_deployment
 from automation.invocations.state_cache import FunctionStateCache
 from automation.runs.pods import Peer, PodIdentity
@@ -25,12 +26,14 @@ class FunctionLookups:
         states: FunctionStateCache,
         identity: PodIdentity,
         readers: BoundedExecutor,
+        capacity: CapacityMonitor,
     ) -> None:
         self._settings = settings
         self._names = names
         self._states = states
         self._identity = identity
         self._readers = readers
+        self.find_shortage = capacity.find
 
     async def resolve(self, function: FunctionId) -> FunctionId:
         """Return the ID with the name of the function's objects. Raises PlatformError."""
@@ -51,7 +54,11 @@ class FunctionLookups:
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
         state = await self._states.get_async(function)
-        return program.delivery_settings(state, require_deployment(state), self._settings)
+        settings = program.delivery_settings(state, require_deployment(state), self._settings)
+        if not settings["durable"] and (shortage := self.find_shortage(function)):
+            # One request makes Knative keep asking for an instance. The other events wait in the backlog.
+            settings |= {"waits_for_capacity": True} | ({} if shortage.has_instance else {"concurrency": 1})
+        return settings
 
     async def find_masked(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:
         """Return the functions whose data needs the `data` permission everywhere. Raises Saturated."""

@@ -1,5 +1,16 @@
 """Interprets the errors of the proxies in front of a function."""
 
+from typing import Final
+
+from components.manifests.function import PORT
+
+RESEND_SECONDS: Final = 0.25
+"""Interval at which a request is sent again while its instance restarts."""
+MAX_RESTART_SECONDS: Final = 35.0
+"""By then, the pod has failed its readiness probe, and Knative itself holds the requests."""
+
+_PORT_CLOSED: Final = f"dial tcp 127.0.0.1:{PORT}: connect: connection refused".encode()
+
 
 def was_function_reached(status: int, body: bytes) -> bool:
     """Return whether the request may have reached the function, from the proxy's error text.
@@ -9,3 +20,13 @@ def was_function_reached(status: int, body: bytes) -> bool:
     if status == 502:
         return b"connection refused" not in body and b"dial" not in body
     return b"connection termination" in body or b"remote reset" in body
+
+
+def is_restarting(status: int, body: bytes) -> bool:
+    """Return whether queue-proxy found the function's port closed, although its pod counts as ready."""
+    return status == 502 and body.startswith(_PORT_CLOSED)
+
+
+def is_activator_timeout(status: int, body: bytes) -> bool:
+    """Return whether Knative's activator gave up, as it does if no instance takes a request in time."""
+    return status == 504 and body.startswith(b"activator request timeout")

@@ -9,6 +9,7 @@ from automation.concurrency import large_payloads
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import (
+    DependencyUnavailable,
     FunctionBroken,
     FunctionNotReady,
     FunctionUnknown,
@@ -17,9 +18,11 @@ from automation.errors import (
 )
 from automation.events.model import FunctionId, Invocation, Reply, ResponseEvent
 from automation.functions.replies import ACCEPTED, nothing_planned
+from automation.functions.shortages import Shortage
 from automation.functions.state import Deployment, FunctionState
 from automation.invocations import messages, responses
 from automation.invocations.function_events import check_event, parsing_cost
+from automation.invocations.gateway_errors import is_activator_timeout
 from automation.invocations.process_exits import RESTART_SECONDS, ProcessExits
 from automation.invocations.responses import (
     MAX_RESPONSE_BYTES,
@@ -98,6 +101,7 @@ class Invoker:
         seconds: float,
         durable: DurableInvoker | None = None,
         require_trigger: Callable[[FunctionId], None] = lambda function: None,
+        find_shortage: Callable[[FunctionId], Shortage | None] = lambda function: None,
         checks_responses: bool = False,
         system: System = REAL,
     ) -> None:
@@ -108,6 +112,7 @@ class Invoker:
         self._process_exits = process_exits
         self._now = now
         self._durable = durable
+        self._find_shortage = find_shortage
         self._require_trigger = require_trigger
         self._seconds = seconds
         """Maximum time that a sender waits for a response."""
@@ -158,8 +163,14 @@ class Invoker:
         except (ResponseWithheld, InvocationInterrupted) as error:
             raise FunctionBroken(str(error)) from error
         if response is None:
+            self._require_capacity(function)
             raise FunctionBroken(f"{function} did not respond within {self._seconds:g} seconds")
         return response
+
+    def _require_capacity(self, function: FunctionId) -> None:
+        if shortage := self._find_shortage(function):
+            summary = f"{function} is waiting for capacity"
+            raise DependencyUnavailable(f"{summary}: {shortage.cause}", public=summary)
 
     def _start_durable_run(self, invocation: Invocation) -> Reply:
         state = self._find_state(invocation.function)
@@ -223,14 +234,13 @@ class Invoker:
             return _to_reply(invocation, responses.withheld_error(invocation, name, str(error), self._now()))
         except InvocationInterrupted as error:
             process_exit = self._process_exits.wait(invocation.function, now)
-            reason = (
-                f"the function exited during this invocation: {process_exit.why}"
-                if process_exit
-                else str(error)
-            )
+            reason = process_exit.interruption if process_exit else str(error)
             return _to_reply(invocation, responses.interrupted_error(invocation, name, reason, self._now()))
         if response and responses.has_no_revision(response, state):
+            self._require_capacity(invocation.function)
             raise FunctionNotReady(f"{invocation.function} is not ready yet: no revision is serving traffic")
+        if seconds and (response is None or is_activator_timeout(response.status, response.body)):
+            self._require_capacity(invocation.function)
         if response is None:
             since = now - datetime.timedelta(seconds=RESTART_SECONDS)
             process_exit = self._process_exits.wait(invocation.function, since, 0)

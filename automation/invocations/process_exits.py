@@ -14,8 +14,8 @@ from automation.functions.pod_status import ProcessExit, last_container_exit, pr
 from automation.periodic.periodic_tasks import Isolated
 from kn_common.system import REAL, System
 
-PROCESS_EXIT_POLL_SECONDS: Final = 10.0
-"""Interval at which pods are polled for process exits. Idle pods live for 30 seconds."""
+PROCESS_EXIT_POLL_SECONDS: Final = 1.0
+"""Interval at which the watched pods are checked for exits. The outcome of a crash waits for that."""
 
 Json = Mapping[str, Any]
 
@@ -50,7 +50,7 @@ class ProcessExits:
         self.node_failures = assess_failures(pods)
         oldest = self._system.now() - _RETENTION
         with self._lock:
-            self._exits = {name: exits for name, exits in self._exits.items() if exits[-1].at > oldest}
+            self._exits = {name: exits for name, exits in self._exits.items() if max(exits).at > oldest}
             return len(self._exits)
 
     def wait(
@@ -92,5 +92,8 @@ class ProcessExits:
                 with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
                     for process_exit in process_exits(pod):
                         exits = self._exits.setdefault(name, deque(maxlen=_MAX_EXITS_PER_FUNCTION))
-                        if process_exit.at not in [recorded.at for recorded in exits]:
+                        times = [recorded.at for recorded in exits]
+                        if process_exit.at in times:  # An eviction is reported after its container's exit.
+                            exits[times.index(process_exit.at)] = process_exit
+                        else:
                             exits.append(process_exit)

@@ -22,8 +22,9 @@ from typing import Any, Final, Protocol
 
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.functions.capacity import find_shortage, read_revision_shortage
 from automation.functions.inputs import BlockedRoute, RolloutObserved
-from automation.functions.pod_status import condition, pod_failure, unschedulable_reason
+from automation.functions.pod_status import condition, pod_failure
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.periodic.periodic_tasks import Isolated
 from components.manifests.function import NUMBER, ON, ROLLOUT
@@ -57,6 +58,15 @@ class ServiceObserver(Protocol):
 
     def pods(self, revision: str) -> Sequence[Json]:
         """Return the pods of a Knative revision."""
+
+    def set_image(self, pod: Json, image: str) -> bool:
+        """Change the function's image reference in a pod. Return False if the pod has changed or is gone."""
+
+    def list_revisions(self, function: FunctionId) -> Sequence[Json]:
+        """Return a function's Knative Revisions."""
+
+    def list_rejected_revisions(self) -> Sequence[Json]:
+        """Return the Revisions of all functions whose pods cannot be created. Not thread-safe."""
 
     def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
         """Let revisions scale to zero while they receive no requests."""
@@ -144,12 +154,17 @@ class RolloutObserver:
             return None
         if observation.ready:
             return self._verify_reachable(service, observation)
+        if observation.blocked:
+            return self._excuse_shortage(service, observation, observation.blocked.failed_revision)
         created = service["status"].get("latestCreatedRevisionName")
-        return (
-            _with_pod_status(observation, self.services.pods(created))
-            if created and not observation.blocked
-            else observation
-        )
+        return _with_pod_status(observation, self.services.pods(created)) if created else observation
+
+    def _excuse_shortage(self, service: Json, observation: RolloutObserved, name: str) -> RolloutObserved:
+        """Wait for an older revision that only lacks capacity. A canary or a durable run still needs it."""
+        for revision in self.services.list_revisions(FunctionId.from_labels(service)):
+            if revision["metadata"]["name"] == name and (shortage := read_revision_shortage(revision)):
+                return replace(observation, blocked=None, message=shortage.message)
+        return observation
 
     def _verify_reachable(self, service: Json, observation: RolloutObserved) -> RolloutObserved:
         """Return the status of a revision that Knative reports as ready, corrected if it is unreachable."""
@@ -310,7 +325,7 @@ def _health_path(service: Json) -> str:
 
 
 def revisions_without_traffic(service: Json) -> frozenset[str]:
-    """Return the revisions that a Service keeps only for durable runs."""
+    """Return the revisions that a Service keeps only for durable runs, or for an automatic rollback."""
     targets = [
         (target.get("revisionName"), target.get("percent"))
         for target in service["status"].get("traffic") or ()
@@ -387,13 +402,15 @@ def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> Roll
 
     Knative reads pods only when their Deployment changes (serving,
     pkg/reconciler/revision/reconcile_resources.go). It therefore reports a crashing container only after the
-    progress deadline, which is 600 seconds by default. It also reports an unschedulable pod as failed
-    immediately, although a node may be starting.
+    progress deadline, which is 600 seconds by default. It also reports a lack of capacity as a failure
+    immediately, although a node may be starting, or another pod may be about to end.
     """
     if failures := [problem for pod in pods if (problem := pod_failure(pod))]:
         first = min(failures)
-        return replace(observation, failed_since=first.since, final=first.is_final, message=first.why)
-    if scheduling_problem := next((text for pod in pods if (text := unschedulable_reason(pod))), ""):
-        return replace(observation, failed_since=None, message=scheduling_problem)
+        return replace(
+            observation, failed_since=first.since, final=first.is_final, message=first.why, is_diagnosed=True
+        )
+    if shortage := find_shortage(pods, observation.message):
+        return replace(observation, failed_since=None, message=shortage.message)
     starting = any("deletionTimestamp" not in pod.get("metadata", {}) for pod in pods)
     return replace(observation, failed_since=None, message="") if starting else observation

@@ -31,8 +31,10 @@ from automation.functions.missed_work import DeadLetterReport
 from automation.functions.program import replay_test_job_name
 from automation.functions.remedies import is_trigger_missing
 from automation.functions.rollouts import TYPICAL_START_TIME
+from automation.functions.shortages import Shortage
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
+from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.process_exits import ProcessExits
 from automation.jobs.job_runs import JobRuns
@@ -87,6 +89,7 @@ class LiveStatus:
         durable: DurableRuns,
         job_runs: JobRuns,
         process_exits: ProcessExits,
+        capacity: CapacityMonitor,
     ) -> None:
         self._settings = settings
         self._stacks = stacks
@@ -105,6 +108,7 @@ class LiveStatus:
         self._durable = durable
         self._job_runs = job_runs
         self._process_exits = process_exits
+        self._capacity = capacity
         self._readers = BoundedExecutor(system=system)
 
     async def describe(self, function: FunctionId, event_id: str = "") -> FunctionJson | None:
@@ -226,6 +230,7 @@ class LiveStatus:
             or name in self._schedules.missed
         ]
         to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
+        to_inspect += [name for name in self._capacity.shortages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
         await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
         for name, problem in (await self._find_address_problems(summaries)).items():
@@ -290,6 +295,11 @@ class LiveStatus:
         """The nodes that are not ready, and have pods of functions."""
         return self._process_exits.node_failures.nodes
 
+    @property
+    def shortages(self) -> Mapping[str, Shortage]:
+        """The functions that wait for capacity, by name."""
+        return {str(function): shortage for function, shortage in self._capacity.shortages.items()}
+
     def close(self) -> None:
         """Stop accepting requests."""
         self._readers.close()
@@ -316,6 +326,7 @@ class LiveStatus:
             has_more=failures is not None and failures.has_more,
             failures_error=failures_error,
             failed_node=self._process_exits.node_failures.outages.get(function, ""),
+            shortage=self._capacity.find(function),
             backlog=backlog,
             dead_letters=dead_letters,
             missed_schedules=self._schedules.missed.get(function, {}),

@@ -5,7 +5,7 @@ the list is not empty, the API server rejects the object. Its message lists the 
 and the fix.
 
 The platform's labels identify function pods and build pods. The third policy enforces these labels on all
-objects that the control plane creates. The fourth restricts the Secrets that it writes.
+objects that the control plane creates. The others restrict the Secrets and pods that it writes.
 """
 
 import json
@@ -202,6 +202,42 @@ def secret_policy(name: str, namespace: str) -> Manifest:
             offenders=f'[{changed}.type].filter(t, t != "Opaque")',
             problem="type",
             remedy=f"{SERVICE_ACCOUNT} may only write Secrets of the type Opaque",
+        ),
+    ]
+    return _policy(name, target, rules)
+
+
+def pod_policy(name: str, namespace: str) -> Manifest:
+    """Return the policy that restricts the control plane to the pods of functions, and to their images."""
+    target = Target(
+        resources=({**_resources("", "pods"), "operations": ["UPDATE", "DELETE"]},),
+        condition=_is_control_plane(namespace),
+        subject="pod",
+        has_spec=False,
+    )
+    is_function = f'oldObject.metadata.?labels[?"{_COMPONENT}"].orValue("") == "function"'
+    fields = ("metadata.?labels", "metadata.?annotations", "spec.?initContainers")
+    changed = '(request.operation == "DELETE" ? oldObject : object)'
+    is_allowed = " && ".join((is_function, *(f"{changed}.{field} == oldObject.{field}" for field in fields)))
+    old_images = (
+        "(oldObject.spec.containers.filter(o, o.name == c.name).map(o, o.image) + "
+        "oldObject.status.?containerStatuses.orValue([]).filter(s, s.name == c.name).map(s, s.imageID))"
+    )
+    has_same_digest = 'c.image.contains("@") && i.endsWith("@" + c.image.split("@")[1])'
+    is_other = f"!{old_images}.exists(i, i == c.image || {has_same_digest})"
+    remedy = f"{SERVICE_ACCOUNT} may only delete a function's pod, or restart it with the same image digest"
+    rules = [
+        Rule(
+            name="changes",
+            offenders=f"[oldObject.metadata.name].filter(n, !({is_allowed}))",
+            problem="disallowed change",
+            remedy=remedy,
+        ),
+        Rule(
+            name="images",
+            offenders=f'{changed}.spec.containers.filter(c, {is_other}).map(c, c.name + "=" + c.image)',
+            problem="other images",
+            remedy=remedy,
         ),
     ]
     return _policy(name, target, rules)

@@ -43,10 +43,11 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         # RBAC cannot select names by prefix. `admission_policies.secret_policy` does, but only for writes.
         _rule("", ["secrets"], ["create", "patch", "delete"]),
         _rule("", ["events"], ["list"]),
-        _rule("", ["pods"], ["list", "watch", "delete"]),
+        # It restarts containers, and evicts Jobs. `admission_policies.pod_policy` restricts both.
+        _rule("", ["pods"], ["list", "watch", "patch", "delete"]),
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
-        _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),
+        _rule("serving.knative.dev", ["revisions"], ["list", "watch", "patch"]),
         _rule("serving.knative.dev", ["domainmappings"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("eventing.knative.dev", ["triggers"], verbs),
         _rule("sources.knative.dev", ["pingsources"], list(dict.fromkeys([*verbs, "list"]))),

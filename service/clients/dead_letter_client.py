@@ -200,7 +200,7 @@ class DeadLetterGateway:
         process_exit = self._process_exits.last_before(name, dead_lettered_at)
         if process_exit is None or dead_lettered_at - process_exit.at > _MAX_EXIT_DELAY:
             return letter
-        letter["error_data"] = f"the function exited during this invocation: {process_exit.why}"
+        letter["error_data"] = process_exit.interruption
         return letter
 
     async def _forward(self, request: Request) -> Response:

@@ -9,6 +9,7 @@ callbacks of an image without the runtime wrapper.
 """
 
 import datetime
+from functools import partial
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -16,7 +17,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.concurrency.requesters import act_as, requester
-from automation.consumer.function_responses import add_outcome, check_response, forbid_retries
+from automation.consumer.function_responses import add_outcome, await_restart, check_response, forbid_retries
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
@@ -25,6 +26,7 @@ from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.invocations.function_events import is_event
 from automation.invocations.function_lookups import FunctionLookups
+from automation.invocations.gateway_errors import is_activator_timeout
 from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
 from components.manifests.function import TIMEOUT_MARGIN
@@ -41,6 +43,8 @@ TENANT_BYTES: Final = 32 * 2**20
 
 _FORWARDED_HEADERS: Final = frozenset({"content-type", "prefer", CORRELATION_HEADER, *TRACE})
 _NO_RESPONSE_STATUS: Final = 502
+_NO_CAPACITY: Final = HttpResponse(503, {}, b"the function is waiting for capacity")
+"""The dispatcher stores only the status, and a 504 would count as the handler's timeout."""
 
 
 class DeliveryEndpoint:
@@ -86,7 +90,10 @@ class DeliveryEndpoint:
             body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
             seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
-            response = await self._http.request("POST", url, headers, body, seconds, function.owner)
+            send = partial(self._http.request, "POST", url, headers, body, seconds, function.owner)
+            response = await await_restart(send)
+            if is_activator_timeout(response.status, response.body) and self._lookups.find_shortage(function):
+                response = _NO_CAPACITY
             if request.url.query == SINGLE_ATTEMPT_QUERY:
                 response = forbid_retries(response)
             response = await check_response(function, response)

@@ -123,6 +123,12 @@ def failing_function_metrics(health_monitor: HealthMonitor) -> Iterable[Metric]:
         yield _per_function_gauge(name, text, dict.fromkeys(sorted(functions), 1))
 
 
+def capacity_metrics(functions: Iterable[FunctionId]) -> Iterable[Metric]:
+    """Yield a series for each function that waits for capacity."""
+    text = "1 if the nodes or a resource quota have no room for an instance of the function."
+    yield _per_function_gauge("functions_without_capacity", text, dict.fromkeys(sorted(functions), 1))
+
+
 def _gauge(name: str, text: str, value: float) -> Metric:
     return GaugeMetricFamily(f"knative_lambda_{name}", text, value=value)
 

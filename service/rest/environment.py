@@ -134,6 +134,7 @@ class EnvironmentStatus:
             self._latest = EnvironmentObservations(
                 away=unavailable,
                 failed_nodes=self._live_status.failed_nodes,
+                shortages=self._live_status.shortages,
                 broker=broker,
                 callback_errors=self._callbacks.describe_outages(),
                 unready_triggers=triggers,
@@ -209,6 +210,9 @@ def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObse
 
     return EnvironmentObservations(
         away=observed.away,
+        shortages={
+            name: each._replace(quota="") for name, each in observed.shortages.items() if is_visible(name)
+        },
         broker=observed.broker,
         unready_triggers=observed.unready_triggers,
         stalled_seconds=observed.stalled_seconds,

@@ -215,6 +215,15 @@ class Services(Fake):
     def pods(self, revision):
         return []
 
+    def set_image(self, pod, image):
+        return False
+
+    def list_revisions(self, function):
+        return []
+
+    def list_rejected_revisions(self):
+        return []
+
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 

@@ -178,7 +178,7 @@ def test_destroy_leaves_nothing(server: Server, environment: Environment) -> Non
     left += [
         f"{path}/{namespace}-{name}"
         for path in (POLICIES, BINDINGS)
-        for name in ("functions", "builds", "labels", "secrets")
+        for name in ("functions", "builds", "labels", "secrets", "pods")
     ]
     assert all(server.exists(path) for path in left)
 

@@ -1,4 +1,4 @@
-"""The API server accepts placed pods, and lets the control plane delete only the Secrets of functions."""
+"""The API server accepts placed pods, and lets the control plane change only functions' Secrets and pods."""
 
 import contextlib
 import json
@@ -18,6 +18,7 @@ from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import ApiError, Client
 from tests.automation import factories
 from tests.automation.environments import settings
+from tests.cluster.pods import changed, function_objects
 from tests.waiting import eventually
 
 PLACEMENT = {
@@ -81,3 +82,35 @@ def test_control_plane_deletes_only_its_own_empty_secrets(server, guarded, tmp_p
             storage.delete_certificate(name)
     assert [server.exists(f"{secrets}/{name}.test") for name in ("issued", "uploaded")] == [False, True]
     assert [server.exists(f"{secrets}/function-tp-{name}") for name in ("p", "operators")] == [False, True]
+
+
+def test_control_plane_only_restarts_and_deletes_the_pods_of_functions(server, guarded):
+    kubeconfig = json.dumps(server.config_for({"token": server.token(guarded, "knative-lambda-builder")}))
+    pods = f"/api/v1/namespaces/{guarded}/pods"
+    pod = changed(function_objects(guarded)[1], lambda spec: spec.update(serviceAccountName="default"))
+    for name, labels in (("instance", pod["metadata"]["labels"]), ("platform", {})):
+        server.call(pods, pod | {"metadata": {"name": name, "labels": labels}})
+    image = pod["spec"]["containers"][0]["image"]
+    restart, other_digest, other_tag = (
+        {"spec": {"containers": [{"name": "function", "image": reference}]}}
+        for reference in (image.replace("@", ":restart-1@"), image[:-1] + "b", image.partition("@")[0])
+    )
+
+    with contextlib.closing(Client(lambda: connect(Source(kubeconfig=kubeconfig)))) as client:
+
+        def is_allowed(name, change=None):
+            try:
+                if change:
+                    return bool(client.patch(f"{pods}/{name}", change, "strategic", dryRun="All"))
+                return bool(client.delete(f"{pods}/{name}", {"dryRun": ["All"]}))
+            except ApiError as error:
+                if "may only delete a function's pod" not in str(error):
+                    raise
+                return False
+
+        eventually(lambda: not is_allowed("platform"))
+        assert not is_allowed("platform", restart)
+        changes = None, restart, other_digest, other_tag, {"metadata": {"labels": {"parser-id": "other"}}}
+        assert [is_allowed("instance", change) for change in changes] == [True, True, False, False, False]
+    for name in ("instance", "platform"):
+        server.delete(f"{pods}/{name}")

@@ -2,7 +2,8 @@
 
 import contextlib
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -11,6 +12,7 @@ from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError
 from urllib3.response import BaseHTTPResponse
 
 from automation.errors import DependencyUnavailable
+from automation.invocations.gateway_errors import MAX_RESTART_SECONDS, RESEND_SECONDS, is_restarting
 from automation.invocations.invoker import MAX_CONCURRENT_INVOCATIONS
 from automation.invocations.responses import (
     MAX_RESPONSE_BYTES,
@@ -43,14 +45,17 @@ class HttpFunctions:
         self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
     ) -> FunctionResponse | None:
         headers = {"content-type": message.content_type, "prefer": "reply"}
-        response = self._send(name, "POST", "", headers, message.body, seconds, max_bytes)
+        response = _await_restart(
+            partial(self._send, name, "POST", "", headers, message.body, max_bytes), seconds
+        )
         if response:
             raise_for_gateway_error(name, response)
         return response
 
     def request(self, name: str, request: WebRequest, seconds: float) -> FunctionResponse | None:
         method, body = request.method, request.body or None
-        return self._send(name, method, request.path, request.headers, body, seconds, MAX_RESPONSE_BYTES)
+        send = partial(self._send, name, method, request.path, request.headers, body, MAX_RESPONSE_BYTES)
+        return _await_restart(send, seconds)
 
     def _send(
         self,
@@ -59,8 +64,8 @@ class HttpFunctions:
         path: str,
         headers: Mapping[str, str],
         body: bytes | None,
-        seconds: float,
         max_bytes: int,
+        seconds: float,
     ) -> FunctionResponse | None:
         url, host = _resolve_localhost(self._settings.url_of(name))
         try:
@@ -117,6 +122,19 @@ class HttpFunctions:
 
     def close(self) -> None:
         self._http.clear()
+
+
+def _await_restart(
+    send: Callable[[float], FunctionResponse | None], seconds: float
+) -> FunctionResponse | None:
+    """Repeat a request while its instance restarts. `send` takes the seconds that are left."""
+    started_at, response = time.monotonic(), send(seconds)
+    while response and is_restarting(response.status, response.body):
+        time.sleep(RESEND_SECONDS)
+        if (elapsed := time.monotonic() - started_at) >= min(seconds - RESEND_SECONDS, MAX_RESTART_SECONDS):
+            break
+        response = send(seconds - elapsed)
+    return response
 
 
 def _read_response(response: BaseHTTPResponse, deadline: float, max_bytes: int) -> FunctionResponse | None:

@@ -16,6 +16,7 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.kubernetes.client import PAGE_SIZE
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.functions.node_failures import FAILED_NODE, find_failed_node
+from automation.functions.pod_status import QUEUE_PROXY
 from automation.metering.lifetimes import PodLifetimes
 from automation.runs.pods import FIRST_SEEN_AT
 from components.manifests import replay_test
@@ -38,8 +39,15 @@ _RESUME_SECONDS: Final = 1
 """Duration of the first watch request after an error, so that the copy is confirmed soon."""
 _MAX_BACKOFF_SECONDS: Final = 8.0
 _LATE_SECONDS: Final = 2.0
-_QUEUE_PROXY: Final = "queue-proxy"
-_METADATA: Final = ("name", "uid", "labels", "annotations", "creationTimestamp", "deletionTimestamp")
+_METADATA: Final = (
+    "name",
+    "uid",
+    "resourceVersion",
+    "labels",
+    "annotations",
+    "creationTimestamp",
+    "deletionTimestamp",
+)
 _LOG: Final = logging.getLogger(__name__)
 
 Pod = dict[str, Any]
@@ -79,7 +87,7 @@ class PodWatch:
             pods = list(self._index.by_address.get(address, {}).values()) if self._start_and_check() else []
         if len(pods) != 1 or "deletionTimestamp" in pods[0]["metadata"]:
             return None
-        is_knative = any(container["name"] == _QUEUE_PROXY for container in pods[0]["spec"]["containers"])
+        is_knative = any(container["name"] == QUEUE_PROXY for container in pods[0]["spec"]["containers"])
         return pods[0] if is_knative else None
 
     def lifetimes(self) -> PodLifetimes:
@@ -208,17 +216,18 @@ def trim(pod: Mapping[str, Any]) -> Pod:
         kind: [_trim_container(container) for container in spec.get(kind) or ()]
         for kind in ("containers", "initContainers")
     }
+    unmet = [each for each in status.get("conditions") or () if each.get("status") == "False"]
     return {
         "metadata": _select(pod["metadata"], _METADATA),
         "spec": {**_select(spec, ("serviceAccountName",)), **containers},
-        "status": {name: value for name, value in status.items() if name != "conditions"},
+        "status": {**status, "conditions": unmet},
         **({FAILED_NODE: node} if (node := find_failed_node(pod)) else {}),
     }
 
 
 def _trim_container(container: Mapping[str, Any]) -> dict[str, Any]:
     return _select(
-        container, ("name",) if container["name"] == _QUEUE_PROXY else ("name", "env", "resources")
+        container, ("name",) if container["name"] == QUEUE_PROXY else ("name", "image", "env", "resources")
     )
 
 

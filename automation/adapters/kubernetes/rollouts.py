@@ -1,17 +1,21 @@
 """Reads the Knative objects and pods of functions, and the control plane's own replicas."""
 
+import contextlib
 import datetime
 from collections.abc import Collection
 from typing import Any
 
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
+from automation.adapters.kubernetes.rejected_revisions import RejectedRevisions
 from automation.compat.replicas import Replica
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.functions.pod_status import Json
 from automation.settings import AutomationSettings
 from components.manifests import public_address
-from components.manifests.function import MIN_SCALE, NUMBER, PENDING, ROLLOUT
+from components.manifests.function import CONTAINER, MIN_SCALE, NUMBER, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.service import VERSION_LABEL
+from kn_common.kubernetes_client.rest import Conflict, NotFound
 from kn_common.kubernetes_client.selectors import selector_text
 
 
@@ -21,6 +25,8 @@ class KubernetesRollouts(NamespaceClient):
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
         self._has_eventing = settings.triggers
+        self._revisions = self._path("/apis/serving.knative.dev/v1", "revisions")
+        self._rejected = RejectedRevisions(self._client, self._revisions)
 
     def list_pending_rollouts(self) -> list[dict[str, Any]]:
         return self._list(self._services, f"{ROLLOUT}={PENDING},{HAS_FUNCTION_LABELS}")
@@ -40,12 +46,30 @@ class KubernetesRollouts(NamespaceClient):
     def pods(self, revision: str) -> list[dict[str, Any]]:
         return self._list(self._pods, f"serving.knative.dev/revision={revision}")
 
+    def set_image(self, pod: Json, image: str) -> bool:
+        metadata = pod["metadata"]
+        # A container that has started since would be stopped, so the change applies to this version only.
+        change = {
+            "metadata": {key: metadata[key] for key in ("uid", "resourceVersion")},
+            "spec": {"containers": [{"name": CONTAINER, "image": image}]},
+        }
+        with translate_errors("cannot change a pod"), contextlib.suppress(Conflict, NotFound):
+            self._client.patch(f"{self._pods}/{metadata['name']}", change, "strategic")
+            return True
+        return False
+
+    def list_revisions(self, function: FunctionId) -> list[dict[str, Any]]:
+        return self._list(self._revisions, function.selector)
+
+    def list_rejected_revisions(self) -> list[Json]:
+        with translate_errors(self._ERROR_PREFIX):
+            return self._rejected.read()
+
     def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
-        path = self._path("/apis/serving.knative.dev/v1", "revisions")
-        for revision in self._list(path, function.selector):
+        for revision in self.list_revisions(function):
             name, annotations = revision["metadata"]["name"], revision["metadata"].get("annotations") or {}
             if name in revisions and annotations.get(MIN_SCALE, "0") != "0":
-                self._patch(f"{path}/{name}", {"metadata": {"annotations": {MIN_SCALE: "0"}}})
+                self._patch(f"{self._revisions}/{name}", {"metadata": {"annotations": {MIN_SCALE: "0"}}})
 
     def trigger(self, name: str) -> dict[str, Any] | None:
         return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))

@@ -163,7 +163,10 @@ def _check_data(obj: Json) -> Causes:
 
 def _check_immutable(kind: Kind, live: Json, obj: Json) -> Causes:
     for path in _IMMUTABLE.get(kind, ()):
-        if at(live, path) != at(obj, path):
+        old, new = at(live, path), at(obj, path)
+        if path == "spec.containers":
+            old, new = ([container | {"image": ""} for container in each or ()] for each in (old, new))
+        if old != new:
             yield _invalid_value(path, at(obj, path), "field is immutable")
     for path in ("data", "binaryData", "immutable") if live.get("immutable") else ():
         if live.get(path) != obj.get(path):

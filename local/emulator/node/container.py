@@ -37,6 +37,7 @@ class Container:
         self._process: ContainerProcess | None = None
         self._blueprint: Blueprint | None = None
         self._stopping = asyncio.Event()
+        self._backoff_ended = asyncio.Event()
         self._ended = asyncio.Event()
         self._ended.set()
         self._out_of_memory = False
@@ -64,15 +65,24 @@ class Container:
                 if self._stopping.is_set() or not self._should_restart():
                     return
                 await self._back_off(delay)
+                if self._backoff_ended.is_set():
+                    delay = 0.0
                 delay = min(max(initial_delay, delay * 2), max_delay)
                 if not self._stopping.is_set():
                     self.state.restarts += 1
         finally:
             self._ended.set()
 
+    def set_image(self, image: str) -> None:
+        """Use another reference for the next start. As in the kubelet, that resets the backoff."""
+        if image != self.spec["image"]:
+            self.spec = {**self.spec, "image": image}
+            self._backoff_ended.set()
+
     async def stop(self, grace_seconds: float) -> None:
         """Stop the container permanently, with SIGTERM and then SIGKILL after the grace period."""
         self._stopping.set()
+        self._backoff_ended.set()
         if self._process is not None:
             self._record_event("Killing", f"Stopping container {self.name}")
             self._process.terminate()
@@ -84,6 +94,7 @@ class Container:
     def kill(self) -> None:
         """Kill the container permanently and immediately."""
         self._stopping.set()
+        self._backoff_ended.set()
         if self._process is not None:
             self._process.kill()
 
@@ -187,6 +198,7 @@ class Container:
     async def _back_off(self, delay: float) -> None:
         """Wait before the next start. The first restart is immediate."""
         self.state.last = self.state.state
+        self._backoff_ended.clear()
         if delay:
             metadata = self._sandbox.pod["metadata"]
             pod = f"{metadata['name']}_{metadata['namespace']}({metadata['uid']})"
@@ -195,7 +207,7 @@ class Container:
                 "BackOff", f"Back-off restarting failed container {self.name} in pod {pod}", warning=True
             )
             self._set_state(waiting("CrashLoopBackOff", text))
-            await pause(delay, self._stopping)
+            await pause(delay, self._backoff_ended)
 
     def _target(self) -> probes.Target:
         return probes.Target(self._sandbox.address.ip, self._port, self._execute)

@@ -21,12 +21,8 @@ class NodeOptions:
 
     max_concurrent_jobs: int = field(default_factory=lambda: os.cpu_count() or 1)
     """The maximum number of concurrent Job pods. Additional pods stay Pending."""
-    backoff_seconds: tuple[float, float] = (1.0, 60.0)
-    """The initial and maximum delay before a container restart or an image lookup is retried.
-
-    These are the kubelet's values with the feature gate ReduceDefaultCrashLoopBackOffDecay. Without it they
-    are 10 and 300 seconds.
-    """
+    backoff_seconds: tuple[float, float] = (10.0, 300.0)
+    """The initial and maximum delay before a container restart or an image lookup is retried."""
     retry_seconds: float = 1.0
     """The delay before a missing ConfigMap or Secret is checked again. The kubelet takes up to a minute."""
     stop_grace_seconds: float = 5.0

@@ -70,6 +70,8 @@ class PodWorker:
     @pod.setter
     def pod(self, pod: Json) -> None:
         self._sandbox.pod = pod
+        for container, spec in zip(self._main, pod["spec"]["containers"], strict=True):
+            container.set_image(spec["image"])
 
     async def stop(self, grace_seconds: float) -> None:
         """Stop all containers permanently and remove the pod's files. The caller handles the object."""

@@ -108,6 +108,13 @@ def test_web_request_stays_at_its_function_and_returns_any_response(status, serv
     assert (headers["x-customer"], headers["host"].partition(".")[0]) == ("17", NAME)
 
 
+def test_invocation_waits_for_a_restarting_instance(server, closed):
+    refused = Response(502, b"dial tcp 127.0.0.1:8080: connect: connection refused\n")
+    server.answers = [refused, refused, Response(200, {})]
+
+    assert closed(gateway(server.url)).call(NAME, MESSAGE, 30).status == 200
+
+
 def test_sink_error_has_the_message_without_its_json(server, closed):
     server.answers = [Response(503, {"error": "RabbitMQ is away", "error_type": "system_error"})]
     with pytest.raises(DependencyUnavailable, match=r"did not accept the event: 503 RabbitMQ is away$"):

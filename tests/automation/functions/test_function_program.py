@@ -139,7 +139,7 @@ def test_reports_scheduling_and_admission_failures():
     assert unschedulable_reason(unscheduled("SchedulingGated", "waits for a gate")) == ""
     assert (
         rejection_message([LATE, EARLY])
-        == "the cluster rejected the pod: exceeded quota: all, requested: pods=1"
+        == "the cluster rejected the pod: the environment's resource quota is full"
     )
 
 

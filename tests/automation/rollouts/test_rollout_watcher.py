@@ -25,6 +25,7 @@ from automation.rollouts.rollout_watcher import (
 from kn_common.state_storage.stack_files import Storage
 from tests.automation.factories import at
 from tests.automation.fakes import Services, raise_unavailable
+from tests.automation.instances import REJECTION, define_revision
 from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
 
@@ -314,7 +315,7 @@ CONFIG_ERROR = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
     ("late", [crashing(2)], 30, f"{ENDS}: parser cannot be imported"),
     ("late", [crashing(2, message="no postgres://ann:hunter2@db/x")], 30, f"{ENDS}: no postgres://***@db/x"),
     ("late", [crashing(0, status=78)], 0, "the code cannot be loaded: parser cannot be imported"),
-    ("broken", [UNSCHEDULED], 600, "the revision was not ready within 600 s: no room"),
+    ("broken", [UNSCHEDULED], 600, "the revision was not ready within 600 s: waiting for capacity: no room"),
     ("late", [UNPULLED], 30, NO_IMAGE),
     ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
     ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),
@@ -449,3 +450,63 @@ def test_unowned_service_does_not_break_round(knative, world):
     knative.round()
     world.cluster.the("Service")["metadata"]["labels"] = {}
     assert (knative.round(), world.parts.rollouts.needs_recheck) == (0, set())
+
+
+def report_conditions(knative, **conditions):
+    """Replace the status and the message of some of the Services' conditions."""
+
+    def with_status(service):
+        service = Knative.with_status(knative, service)
+        first = service["status"]["conditions"][0]
+        service["status"]["conditions"] += [
+            first | {"type": name, "status": "False", "message": message}
+            for name, message in conditions.items()
+        ]
+        return service
+
+    knative.with_status = with_status
+
+
+def test_rollout_waits_for_a_full_quota_until_its_deadline(knative):
+    knative.run("good", "broken")
+    report_conditions(knative, ConfigurationsReady=f'Revision "fn-2" failed with message: {REJECTION}.')
+    seconds = RolloutPolicy().ready_within_seconds
+
+    assert (knative.round(after=seconds - 10), knative.tag) == (0, "broken")
+    knative.round(after=20)
+    assert knative.failures[1] == (
+        f"the revision was not ready within {seconds} s: waiting for capacity: "
+        "the environment's resource quota is full"
+    )
+
+
+@cases("FailedCreate", "Unschedulable")
+def test_stable_revision_without_capacity_does_not_promote_the_canary(reason, knative):
+    knative.run("old", "new", rollout=CANARY)
+    report_conditions(knative, Ready="", RoutesReady='Revision "fn-1" failed to become ready.')
+    knative.list_revisions = lambda function: [define_revision(reason)]
+
+    knative.round(after=100)
+
+    assert knative.traffic == SHARED
+
+
+def test_diagnosis_outlives_its_pod(knative):
+    knative.deploy("broken")
+    ended = {"terminated": {"exitCode": 78, "message": "No module named 'x'"}}
+    unready = {"type": "Ready", "status": "False", "lastTransitionTime": at(0).isoformat()}
+    status = {"conditions": [unready], "containerStatuses": [{"name": "function", "state": ended}]}
+    for knative.revision_pods in ([{"status": status}], []):
+        knative.round(after=700)
+        assert (
+            knative.world.describe()["rollout"]["failure"] == "the code cannot be loaded: No module named 'x'"
+        )
+
+
+async def test_route_retains_the_stable_revision_while_errors_are_watched(make_world):
+    knative = Knative(make_world(defaults="v0.5"))
+    knative.run("old", "new", failures=FailureLimit(percent=10, watch_seconds=60))
+    knative.round()
+    assert {"revisionName": "fn-1", "tag": "r1"} in knative.world.cluster.the("Service")["spec"]["traffic"]
+    knative.round(after=61)
+    assert knative.traffic == []

@@ -43,6 +43,13 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         summary=f"{NAME} is unavailable: its revision does not start, or events cannot reach it.",
         command=GET,
     )
+    yield Alert(
+        name="FunctionsWaitForCapacity",
+        when=f"count({_max_by_function(scope.service('knative_lambda_functions_without_capacity'))})",
+        lasts="5m",
+        summary="{{ $value }} functions are waiting for capacity: the nodes or a resource quota are full.",
+        command="kn-lambda doctor",
+    )
     failing = scope.service(FAILING, _HAS_FUNCTION)
     yield Alert(
         name="FunctionEventsFail",

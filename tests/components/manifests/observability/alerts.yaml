@@ -491,6 +491,13 @@
   at: 10m
   labels: {function: lambda-a-b, name: a/b, event_type: t}
   fires: ["Events of type t for a/b are failing repeatedly."]
+- alert: FunctionsWaitForCapacity
+  case: an autoscaler adds a node in four minutes, or none; replicas see the same functions
+  series:
+    knative_lambda_functions_without_capacity{$service,function="lambda-a-1..3",pod="a"}: 1x(3|9) stale
+    knative_lambda_functions_without_capacity{$service,function="lambda-a-1..3",pod="b"}: 1x(3|9) stale
+  at: 5m
+  fires: ["3 functions are waiting for capacity: the nodes or a resource quota are full."]
 - alert: FunctionsUnknown
   case: the state's bucket is empty; replicas see the same functions
   series:

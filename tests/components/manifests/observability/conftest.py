@@ -25,6 +25,7 @@ from service.app import AppSettings, create_app
 from service.http.rate_limits import Rate
 from service.observability.collectors import (
     CallbackCollector,
+    capacity_metrics,
     drift_metrics,
     durable_run_metrics,
     failing_function_metrics,
@@ -91,6 +92,7 @@ def application(automation: Recorder) -> Starlette:
         CallbackCollector(periodic_task_metrics, lambda: [PeriodicTask("logs", lambda ended: 0, 1)])
     )
     metrics.restricted_registry.register(CallbackCollector(failing_function_metrics, lambda: troubles))
+    metrics.restricted_registry.register(CallbackCollector(capacity_metrics, lambda: troubles.broken))
     metrics.registry.register(CallbackCollector(quota_metrics, dict))
     metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_tenant=False)

@@ -1,0 +1,51 @@
+"""Defines when a function waits for capacity: no node has room for its pod, or a ResourceQuota rejects it.
+
+Neither is a fault of the function's code. Deliveries, invocations, rollouts and statuses use this definition.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from automation.events.model import FunctionId
+from automation.functions.node_failures import is_ready
+from automation.functions.pod_status import (
+    REVISION_LABEL,
+    Json,
+    condition,
+    find_exceeded_quota,
+    unschedulable_reason,
+)
+from automation.functions.shortages import QUOTA_FULL, Shortage
+
+
+def find_shortage(pods: Iterable[Json] = (), rejection: str = "") -> Shortage | None:
+    """Return what a revision lacks, from its pods and from Knative's message about a rejected pod."""
+    if reason := next(filter(None, map(unschedulable_reason, pods)), ""):
+        return Shortage(reason)
+    return Shortage(QUOTA_FULL, quota) if (quota := find_exceeded_quota(rejection)) else None
+
+
+def read_revision_shortage(revision: Json) -> Shortage | None:
+    """Return the shortage for which Knative has marked a Revision as failed.
+
+    Knative reads pods only when their Deployment changes, so they are the better source for full nodes.
+    """
+    available = condition(revision, "ResourcesAvailable")
+    if available.get("reason") == "Unschedulable":
+        return Shortage("no node has room for an instance")
+    return find_shortage(rejection=available.get("message", ""))
+
+
+def assess_capacity(pods: Sequence[Json], revisions: Iterable[Json]) -> dict[FunctionId, Shortage]:
+    """Return the functions that wait, from the pods of all functions and the Revisions with rejected pods."""
+    instances = [
+        pod
+        for pod in pods
+        if REVISION_LABEL in pod["metadata"]["labels"] and "deletionTimestamp" not in pod["metadata"]
+    ]
+    candidates = [
+        *((pod, find_shortage([pod])) for pod in instances),
+        *((revision, read_revision_shortage(revision)) for revision in revisions),
+    ]
+    shortages = {FunctionId.from_labels(source): shortage for source, shortage in candidates if shortage}
+    running = {FunctionId.from_labels(pod) for pod in instances if shortages and is_ready(pod)}
+    return {name: shortage._replace(has_instance=name in running) for name, shortage in shortages.items()}

@@ -1,0 +1,88 @@
+"""Adds what the cluster knows to the outcome of a failed event.
+
+Such an outcome is derived from a dead letter, which has only the status of a proxy's response.
+"""
+
+import asyncio
+import contextlib
+import datetime
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
+from typing import Final
+
+from automation.dead_letters.causes import INTERRUPTED, describe_status
+from automation.errors import PlatformError
+from automation.events.model import FunctionId, Notice, Outcome
+from automation.functions.pod_status import ProcessExit
+from automation.functions.state import FunctionState
+from automation.invocations.capacity_monitor import CapacityMonitor
+from automation.invocations.process_exits import PROCESS_EXIT_POLL_SECONDS, ProcessExits
+from automation.runs.record import FAILURE_RESPONSE, Entry, TriggeringEvent
+from kn_common.system import System
+
+_EXIT_WINDOW: Final = datetime.timedelta(seconds=8)
+"""How far an exit may be from its outcome. The kubelet reports an eviction once all containers have ended."""
+_UNANSWERED: Final = (describe_status(503), describe_status(504))
+
+
+@dataclass(frozen=True, kw_only=True)
+class FailureCauses:
+    """Use it from one event loop only."""
+
+    process_exits: ProcessExits
+    capacity: CapacityMonitor
+    get_state: Callable[[FunctionId], Awaitable[FunctionState]]
+    record: Callable[[Entry], Awaitable[None]]
+    system: System
+
+    async def explain(self, notice: Notice, outcome: Outcome) -> Outcome:
+        """Return an outcome with the reason for a crash or a missing response. Record a crash as a run."""
+        function = notice.function
+        # A function chooses the data of its events, but not their tenant.
+        if outcome.succeeded or function is None or function.third_party_id != outcome.tenant:
+            return outcome
+        message, separator, addition = outcome.error.partition("; ")
+        if (
+            message in _UNANSWERED
+            and (shortage := self.capacity.find(function))
+            and not shortage.has_instance
+        ):
+            message = f"the function is {shortage.message}"
+            outcome = replace(outcome, code="SYSTEM_ERROR")
+        elif message == INTERRUPTED and notice.meta.is_from_broker:
+            with contextlib.suppress(PlatformError):  # The scheduler's callbacks need no storage.
+                message = await self._explain_crash(await self.get_state(function), notice, outcome)
+        return replace(outcome, error=message + separator + addition)
+
+    async def _explain_crash(self, state: FunctionState, notice: Notice, outcome: Outcome) -> str:
+        now = self.system.now()
+        failed_at = min(notice.meta.time or now, now)
+        if (process_exit := await self._await_exit(state.function.name, failed_at)) is None:
+            return INTERRUPTED
+        # A wrapper reports a crash only if the same pod gets the event again.
+        if outcome.event_source:
+            numbers = (each.number for each in state.deployments if each.revision == process_exit.revision)
+            entry = Entry(
+                kind=FAILURE_RESPONSE,
+                function=state.function,
+                event=TriggeringEvent(
+                    id=outcome.event_id, source=outcome.event_source, type=outcome.event_type
+                ),
+                at=failed_at,
+                revision=max(numbers, default=None),
+                code=outcome.code,
+                message=process_exit.interruption,
+                correlation_id=notice.meta.correlation_id,
+            )
+            await self.record(entry)
+        return process_exit.interruption
+
+    async def _await_exit(self, name: str, failed_at: datetime.datetime) -> ProcessExit | None:
+        """The wait is relative to the failure, so outcomes that were queued do not wait again."""
+        while True:
+            process_exit = self.process_exits.last_before(name, failed_at + _EXIT_WINDOW)
+            if process_exit and process_exit.at >= failed_at - _EXIT_WINDOW:
+                return process_exit
+            if self.system.now() >= failed_at + _EXIT_WINDOW:
+                return None
+            await asyncio.sleep(PROCESS_EXIT_POLL_SECONDS)
