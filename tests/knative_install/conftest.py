@@ -1,4 +1,4 @@
-"""Fixtures that run `kn-lambda env up` on an empty cluster with a node. Each test file needs its own cluster.
+"""Fixtures that run `kn-lambda env up` on an empty cluster with a node. Each delivery mode needs its own run.
 
 The installation differs from a user's only where this machine cannot run it:
 
@@ -10,6 +10,7 @@ The installation differs from a user's only where this machine cannot run it:
 - Kourier, cert-manager's controllers and RabbitMQ's startup probe are stand-ins.
 """
 
+import contextlib
 import shutil
 from collections.abc import Iterator
 from importlib.metadata import version
@@ -19,14 +20,17 @@ import pytest
 
 from components.manifests.service_image import BASE_IMAGE
 from tests.cluster.server import Server
+from tests.infrastructure import cluster, control_plane, node, policies
+from tests.infrastructure.isolation import isolate_network
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
-from tests.knative import cert_manager
-from tests.knative.conftest import conda_prefix, layout, prerequisites, pytest_itemcollected, server  # noqa: F401
+from tests.knative import cert_manager, programs, rabbitmq
+from tests.knative.conftest import conda_prefix, prerequisites, pytest_itemcollected, server  # noqa: F401
 from tests.knative.installer import Installer
 from tests.knative_install import mirrors
+from tests.knative_install.fleet import CALLBACK_KEYS
 from tests.knative_install.workstation import Workstation
 from tests.node import servers
-from tests.node.images import ROOT, RUN_PREFIX, Builder
+from tests.node.images import ROOT, RUN_PREFIX, Builder, provide_python_archive
 from tests.node.public_packages import download_wheels
 from tests.registries import serving
 
@@ -41,8 +45,37 @@ SMALL_MACHINE = {
 }
 
 
+@contextlib.contextmanager
+def start_offline_cluster() -> Iterator[Layout]:
+    """Replace the test cluster with an empty one that has no route to anything else. Downloads come first."""
+    layout = Layout.from_environment()
+    for part in (control_plane, node, policies):
+        part.prepare(layout)
+    Installer(layout)  # provides kubectl
+    mirrors.build_programs()
+    for module in (programs.OPERATOR, programs.CLUSTER_OPERATOR, programs.TOPOLOGY_OPERATOR):
+        module.download()  # A cache may have its program without its manifests.
+    provide_python_archive()
+    rabbitmq.provide_server_archive()
+    cluster.down(layout)
+    with isolate_network():
+        try:
+            cluster.up(layout, with_policies=True)
+            yield layout
+        finally:
+            cluster.down(layout)
+
+
 @pytest.fixture(scope="session")
-def python_image(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:  # noqa: F811
+def layout(conda_prefix: Path, wheels: dict[str, bytes], workstation: Workstation) -> Iterator[Layout]:  # noqa: F811
+    mirrors.build_storage()
+    mirrors.read_debian_tools()
+    with start_offline_cluster() as layout:
+        yield layout
+
+
+@pytest.fixture(scope="session")
+def python_image(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """Debian's Python, in the mirror as the base image of the control plane and of functions."""
     folder = tmp_path_factory.mktemp("images")
     builder = Builder(folder, REGISTRY)
@@ -54,16 +87,13 @@ def python_image(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> It
 
 @pytest.fixture(scope="session")
 def empty_cluster(
-    layout: Layout,  # noqa: F811
+    layout: Layout,
     server: Server,  # noqa: F811
     conda_prefix: Path,  # noqa: F811
     python_image: str,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Server]:
     """A cluster with only DNS and a default StorageClass, which has one volume for each claim."""
-    assert not server.call("/apis/apiextensions.k8s.io/v1/customresourcedefinitions")["items"], (
-        "the test cluster has CRDs; run `make cluster-down` first"
-    )
     default = {"storageclass.kubernetes.io/is-default-class": "true"}
     objects = [
         {
@@ -107,7 +137,7 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
 
 @pytest.fixture(scope="session")
 def mirror_keys(
-    layout: Layout,  # noqa: F811
+    layout: Layout,
     python_image: str,
     wheels: dict[str, bytes],
     tmp_path_factory: pytest.TempPathFactory,
@@ -131,7 +161,12 @@ def workstation(prerequisites: None, tmp_path_factory: pytest.TempPathFactory) -
     return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
+def chosen_keys() -> dict[str, str]:
+    return {"eventingDelivery": "amqp", **CALLBACK_KEYS}
+
+
+@pytest.fixture(scope="session")
 def installation(
     workstation: Workstation, empty_cluster: Server, mirror_keys: dict[str, str], chosen_keys: dict[str, str]
 ) -> Iterator[str]:

@@ -86,7 +86,7 @@ def import_images(installer: Installer) -> None:
 def import_store_images(installer: Installer) -> None:
     """Import the images of the in-cluster registry and storage."""
     storage = {"usr/local/bin/versitygw": build_storage().read_bytes()}
-    layers = [_read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
+    layers = [read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
     for image in stores.IMAGES.values():  # only the registry's pod uses the entry point
         images.import_layers(installer.layout, _name(installer, image), layers, "/entrypoint")
 
@@ -142,7 +142,7 @@ def _name(installer: Installer, image: str) -> str:
     return mirrored(re.sub(r":[^/@]+@", "@", image), installer.mirror)
 
 
-def _read_debian_tools() -> bytes:
+def read_debian_tools() -> bytes:
     archive = CACHE / "stores-trixie.tar"
     if not archive.exists():
         report("building the image of the registry and socat (cached for later runs)")

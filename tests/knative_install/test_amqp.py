@@ -7,11 +7,6 @@ import pytest
 pytestmark = pytest.mark.knative
 
 
-@pytest.fixture(scope="module")
-def chosen_keys():
-    return {"eventingDelivery": "amqp"}
-
-
 def test_one_command_ends_with_a_response(workstation, installation, empty_cluster):
     assert re.findall(r"^ok +(\w+)", installation, re.M)[-5:] == [
         "deploy",

@@ -55,7 +55,7 @@ def handler(event, context):
 """
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def chosen_keys():
     return {}
 

@@ -12,48 +12,28 @@ import pytest
 
 from components import naming
 from tests import minio
-from tests.infrastructure import cluster, control_plane, node, policies
-from tests.infrastructure.isolation import isolate_network
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
 from tests.infrastructure.workers import Worker
-from tests.knative import programs, rabbitmq
 from tests.knative.conftest import conda_prefix, prerequisites, pytest_itemcollected, server
-from tests.knative.installer import Installer
-from tests.knative_install import mirrors
 from tests.knative_install.conftest import (
     SMALL_MACHINE,
     empty_cluster,
     mirror_keys,
     python_image,
+    start_offline_cluster,
     wheels,
     workstation,
 )
-from tests.node.images import provide_python_archive
 from tests.production import functions
 from tests.production.environment import WORKERS, Environment
 
 
 @pytest.fixture(scope="session")
 def layout(conda_prefix, wheels, workstation) -> Iterator[Layout]:
-    """An empty cluster that replaces the test cluster. It is offline, so all downloads come first."""
-    layout = Layout.from_environment()
-    for part in (control_plane, node, policies):
-        part.prepare(layout)
-    Installer(layout)  # provides kubectl
-    mirrors.build_programs()
-    for module in (programs.OPERATOR, programs.CLUSTER_OPERATOR, programs.TOPOLOGY_OPERATOR):
-        module.download()  # A cache may have its program without its manifests.
-    provide_python_archive()
-    rabbitmq.provide_server_archive()
-    cluster.down(layout)
-    with isolate_network():
-        try:
-            cluster.up(layout, with_policies=True)
-            for number in WORKERS:
-                Worker(layout, number).boot()
-            yield layout
-        finally:
-            cluster.down(layout)
+    with start_offline_cluster() as layout:
+        for number in WORKERS:
+            Worker(layout, number).boot()
+        yield layout
 
 
 @pytest.fixture(scope="session")
