@@ -59,6 +59,7 @@ nav:
       - guides/replay-tests.md
   - Operations:
       - operations/production-checklist.md
+      - operations/capacity.md
       - operations/troubleshooting.md
       - operations/event-delivery.md
       - operations.md
