@@ -70,10 +70,19 @@ def add_outcome(
     if not response.is_success or is_event(response.headers):
         return response
     attributes = header_attributes(headers) if "ce-type" in headers else structured_attributes(body)
-    text = response.body.decode(errors="replace") if len(response.body) <= _MAX_PLAIN_RESULT_BYTES else ""
-    result = {"statusCode": response.status, "body": untrusted_json.loads_or_text(text) if text else None}
-    event = build_response(InvocationIds.read(function, attributes), 200, {"result": result}, now)
-    return HttpResponse(event.status, event.headers, event.body)
+    ids, result = InvocationIds.read(function, attributes), {"statusCode": response.status, "body": None}
+    if len(response.body) > _MAX_PLAIN_RESULT_BYTES:
+        message = (
+            f"the response is {len(response.body)} bytes, but at most {_MAX_PLAIN_RESULT_BYTES} are allowed "
+            "without the runtime wrapper; respond with a response event, or return the result's location"
+        )
+        error = {"code": "RUNTIME_ERROR", "message": message, "retryable": False}
+        event = build_response(ids, 422, {"error": error, "result": result}, now)
+    else:
+        text = response.body.decode(errors="replace")
+        result["body"] = untrusted_json.loads_or_text(text) if text else None
+        event = build_response(ids, 200, {"result": result}, now)
+    return HttpResponse(200, event.headers, event.body)  # The delivery has succeeded in both cases.
 
 
 def has_handler_failed(response: HttpResponse) -> bool:

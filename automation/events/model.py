@@ -530,6 +530,10 @@ class Outcome:
     """Scheduler context of the run. Empty if the scheduler does not wait for it."""
     entries: JsonText
     """The part of the result that the scheduler gets."""
+    decoded_entries: JsonText | None = None
+    """The entries of a body that is JSON in a string, or is itself an HTTP response."""
+    status_code: int | None = None
+    """The status of the result, or None if the handler has not returned one."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -588,6 +592,8 @@ class CustomEvent:
     """All attributes of the event, including those in `meta`."""
     payload: JsonText | None
     """The event data, or None if there is none."""
+    is_bytes: bool = False
+    """Whether the payload is a string with binary data in base64."""
     function: None = None
 
 

@@ -5,6 +5,7 @@ JSON. Legacy and newer type names produce the same events. Any other type is rej
 a sender that gets a 2xx expects the platform to act.
 """
 
+import base64
 import datetime
 from collections.abc import Mapping
 from typing import Any, Final
@@ -29,7 +30,7 @@ from automation.events.field_readers import (
 from automation.events.function_ids import from_ids, from_name
 from automation.events.function_spec import jobs
 from automation.events.invocation_events import INVOCATION_RULES, parse_time_field
-from automation.events.json_text import to_unescaped_json_text
+from automation.events.json_text import JsonText, to_unescaped_json_text
 from automation.events.model import (
     Batch,
     CustomEvent,
@@ -120,8 +121,10 @@ def parse_custom_event(
         name: value.isoformat() if isinstance(value, datetime.datetime) else value
         for name, value in attributes.items()
     }
-    payload = None if data is None else to_unescaped_json_text(data)
-    return CustomEvent(meta=meta, attributes=json_attributes, payload=payload)
+    if is_bytes := type(data) is bytes:
+        data = base64.b64encode(data).decode()
+    payload = data if data is None or isinstance(data, JsonText) else to_unescaped_json_text(data)
+    return CustomEvent(meta=meta, attributes=json_attributes, payload=payload, is_bytes=is_bytes)
 
 
 def is_custom_type(event_type: Any) -> bool:

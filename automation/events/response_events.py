@@ -5,16 +5,21 @@ from typing import Any
 
 from automation.events import function_ids
 from automation.events.field_readers import ParseContext, Rule
-from automation.events.json_text import EMPTY_LIST, to_json_text
+from automation.events.json_text import EMPTY_LIST, JsonText, to_json_text
 from automation.events.model import Notice, Outcome
+from automation.events.results import UnreadableValue, decode_body, unwrap_result
 
 
 def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
-    """Read a response event. The entries are the result's `eventEntries`, or the result if it is a list."""
+    """Read a response event. A result that cannot be passed on is a failure."""
     response = _as_mapping(context.data)
     context_id, error = response.get("contextId"), _as_mapping(response.get("error"))
-    body = _as_mapping(response.get("result")).get("body")
-    entries = _as_mapping(body).get("eventEntries", body)
+    result = _as_mapping(response.get("result"))
+    body, returned = result.get("body"), unwrap_result(result)
+    if isinstance(body, UnreadableValue):
+        message = f"cannot deliver the handler's result: {body.reason}; return that part as a string"
+        succeeded, body, error = False, None, error or {"message": message}
+    has_encoded_entries = context_id and (returned is not result or isinstance(body, str))
     return Outcome(
         succeeded=succeeded,
         tenant=str(context.attributes.get(function_ids.TENANT_ATTRIBUTE) or ""),
@@ -25,8 +30,16 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         will_replay=response.get("willReplay") is True,
         is_event_discarded=not succeeded and response.get("eventDiscarded") is True,
         context_id=context_id if isinstance(context_id, str) else "",
-        entries=to_json_text(entries) if context_id and isinstance(entries, list) else EMPTY_LIST,
+        entries=_read_entries(body) if context_id else EMPTY_LIST,
+        decoded_entries=_read_entries(decode_body(returned)) if has_encoded_entries else None,
+        status_code=status if type(status := returned.get("statusCode")) is int else None,
     )
+
+
+def _read_entries(body: Any) -> JsonText:
+    """Return a body's `eventEntries`, or the body if it is a list."""
+    entries = _as_mapping(body).get("eventEntries", body)
+    return to_json_text(entries) if isinstance(entries, list) else EMPTY_LIST
 
 
 def _as_mapping(value: Any) -> Mapping[str, Any]:

@@ -282,7 +282,8 @@ class CustomEventRouter:
         attributes = {**event.attributes, **trace.attributes()}
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
-        message = structured({**attributes, "data": event.payload}, has_sender=not meta.is_from_broker)
+        data = {"data_base64" if event.is_bytes else "data": event.payload}
+        message = structured({**attributes, **data}, has_sender=not meta.is_from_broker)
         await self._publish(message)
 
     async def publish_checked(self, event: CheckedEvent) -> None:
@@ -395,7 +396,7 @@ def returned_events(response: HttpEvent, trace: TraceContext) -> list[Message]:
     try:
         document = json.loads(response.body)
         body = (document["data"] if response.structured else document)["result"]["body"]
-    except (ValueError, TypeError, KeyError):
+    except (ValueError, TypeError, KeyError, RecursionError):
         raise InvalidEvent(f"a response with {HOLDS_EVENTS} must have its events in result.body") from None
     events = body if isinstance(body, list) else [body]
     with translate_violations():

@@ -105,7 +105,9 @@ def mark_error_status(response: ResponseEvent) -> ResponseEvent:
     if not (message := describe_error_status(status)):
         return response
     error = {"code": "RUNTIME_ERROR", "message": message, "retryable": False}
-    return replace(response, body=bytes(encode({"error": error, **read_members(response.body)})))
+    members = read_members(response.body)
+    marked_result = encode({**read_members(members["result"]), "statusCode": status})
+    return replace(response, body=bytes(encode({"error": error, **members, "result": marked_result})))
 
 
 def withheld_error(invocation: Invocation, name: str, reason: str, now: datetime.datetime) -> ResponseEvent:

@@ -12,10 +12,11 @@ from dataclasses import replace
 from automation.concurrency import large_payloads
 from automation.errors import DependencyUnavailable, InvalidEvent, OutcomeRefused, PlatformError
 from automation.events import untrusted_json
-from automation.events.json_text import JsonText, to_json_text
+from automation.events.json_text import EMPTY_LIST, JsonText, to_json_text
 from automation.events.model import FunctionId, Notice, Outcome
 from automation.events.outbox_events import derive_event_id
 from automation.events.refused_outcomes import RefusedOutcome, describe_refusal
+from automation.events.results import describe_error_status
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import callback
 from automation.outbox.derived_events import scheduler_callback
@@ -46,11 +47,14 @@ class OutcomeCallbacks:
         self._find_sender = find_sender
         self._get_state = get_state
         self._settings = settings
+        self._reads_http_responses = settings.has_defaults("v0.5")
         self._system = system
         self._scheduler_health, self._backend_health = ReceiverHealth(system), ReceiverHealth(system)
 
     async def report(self, notice: Notice, outcome: Outcome) -> None:
         """Return once each receiver has accepted an outcome. Raises PlatformError."""
+        if self._reads_http_responses and outcome.succeeded:
+            outcome = _apply_http_response(outcome)
         if not (self._scheduler and outcome.context_id):  # `gather` would create two tasks.
             await self._report_to_backend(notice, outcome)
             return
@@ -107,6 +111,7 @@ class OutcomeCallbacks:
             "event": {"id": outcome.event_id, "correlationId": meta.correlation_id},
             "time": (meta.time or self._system.now()).isoformat(),
             "succeeded": outcome.succeeded,
+            **({} if outcome.status_code is None else {"statusCode": outcome.status_code}),
             "result": result,
             "error": None if outcome.succeeded else {"code": outcome.code, "message": message},
             "willReplay": outcome.will_replay,
@@ -145,6 +150,13 @@ class OutcomeCallbacks:
                 raise InvalidEvent(message) from error
             raise health.record_failure(tenant, key, status, message, is_reachable=is_reachable) from error
         health.record_success(tenant, key)
+
+
+def _apply_http_response(outcome: Outcome) -> Outcome:
+    """Return a success as a failure if it has an error status, and otherwise with its decoded entries."""
+    if error := describe_error_status(outcome.status_code):
+        return replace(outcome, succeeded=False, error=error, entries=EMPTY_LIST)
+    return replace(outcome, entries=outcome.decoded_entries) if outcome.decoded_entries else outcome
 
 
 def _mask_result(result: JsonText, masks: Collection[str] | None) -> JsonText:

@@ -74,7 +74,7 @@ class Response:
         Raises CommandError if the body is not an object. Reading a missing field later also raises
         CommandError.
         """
-        with contextlib.suppress(ValueError, RecursionError):
+        with contextlib.suppress(ValueError):
             document = json.loads(self.body, object_hook=lambda fields: _Fields(fields, self))
             if isinstance(document, dict):
                 return document

@@ -184,7 +184,11 @@ class Client:
     def invoke(self, name: str, payload: Any = None, *, stage: str = _PRODUCTION) -> Any:
         """Invoke a function with a JSON value, and return the handler's return value."""
         response = self._request("POST", function_path(_qualify_name(name, stage)), payload, repeatable=False)
-        reply = response.json()
+        try:
+            reply = response.json()
+        except RecursionError:
+            message = "the handler's result is nested too deeply; return that part as a string"
+            raise InvocationFailed(message, status=response.status, code="RUNTIME_ERROR") from None
         if error := reply.get("error"):
             result = _to_plain(reply.get("result", {}))
             status = result.get("statusCode", response.status)

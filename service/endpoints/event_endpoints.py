@@ -18,15 +18,15 @@ from starlette.responses import JSONResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation.concurrency import large_payloads
-from automation.concurrency.requesters import act_as, requester
+from automation.concurrency.requesters import ANONYMOUS, act_as, requester
 from automation.errors import CallbackFailed, InvalidEvent, PlatformError, Suspended
 from automation.events.field_readers import header_text
 from automation.events.function_ids import tenant_of
 from automation.events.http_binding import HOLDS_EVENTS, is_structured, media_type
 from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.model import EventMeta, FunctionId
-from automation.events.parser import ACCEPTED_TYPES
-from automation.events.size_limits import MAX_MESSAGE_BYTES
+from automation.events.parser import ACCEPTED_TYPES, is_custom_type
+from automation.events.size_limits import MAX_EVENT_BYTES, MAX_MESSAGE_BYTES
 from automation.events.types import TYPE_PREFIX
 from automation.invocations import routing_decisions
 from automation.invocations.custom_events import CustomEventRouter
@@ -43,7 +43,7 @@ from service.events.sent_events import OBSERVED_TYPES, read_type
 from service.events.suspended_events import SuspendedEvents
 from service.http import strict_json
 from service.http.client_address import client_address
-from service.http.cloudevents import STRUCTURED_HEADERS
+from service.http.cloudevents import STRUCTURED_HEADERS, is_batch, read_header_type
 from service.http.errors import AccessDenied, MethodNotAllowed
 from service.http.request_body import linger, too_large_error
 from service.observability.logs import fields
@@ -162,16 +162,26 @@ class EventEndpoints:
         )
 
     async def _read_event(self, request: Request) -> bytes:
-        """Read a body within the event API's limit, or the Broker's copy of a function's event."""
-        headers, limit_bytes = request.headers, self._service.settings.max_body_bytes
-        has_type_in_body = is_structured(headers.get("content-type"))
-        may_be_copy = has_type_in_body or headers.get("ce-type") in OBSERVED_TYPES
-        if request.scope["route_policy"].requirement != BROKER_ONLY or not may_be_copy:
-            return await self._service.read(request)
-        body = await self._service.read(request, limit_bytes=max(limit_bytes, MAX_MESSAGE_BYTES))
-        if has_type_in_body and len(body) > limit_bytes:
+        """Read a body within the limit for its type and its sender."""
+        headers, api_bytes = request.headers, self._service.settings.max_body_bytes
+        is_broker_route = request.scope["route_policy"].requirement == BROKER_ONLY
+        copy_bytes = max(api_bytes, MAX_MESSAGE_BYTES) if is_broker_route else api_bytes
+        # A token is known before the body is read, but a signature is not.
+        custom_bytes = api_bytes if requester() == ANONYMOUS else max(api_bytes, MAX_EVENT_BYTES)
+
+        def select_limit(event_type: str) -> int:
+            if event_type in OBSERVED_TYPES:
+                return copy_bytes
+            return custom_bytes if event_type and is_custom_type(event_type) else api_bytes
+
+        if not is_structured(headers.get("content-type")):
+            event_type = "" if is_batch(headers) else read_header_type(headers)
+            return await self._service.read(request, limit_bytes=select_limit(event_type))
+        body = await self._service.read(request, limit_bytes=max(copy_bytes, custom_bytes))
+        if len(body) > api_bytes:
             large_payloads.admit(len(body))
-            if await large_payloads.run(len(body), read_type, body) not in OBSERVED_TYPES:
+            limit_bytes = select_limit(await large_payloads.run(len(body), read_type, body))
+            if len(body) > limit_bytes:
                 raise too_large_error(limit_bytes)
         return body
 

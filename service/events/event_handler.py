@@ -211,7 +211,8 @@ class CloudEventHandler:
             event = self._restrict_event(event, context.tenant)
         elif isinstance(event, BuildStart) and incoming.is_from_operator:
             event = replace(event, may_read_shared=True)
-        if incoming.tenant_id and not (context.is_from_broker or is_replay):
+        is_confined = context.tenant and isinstance(event, CustomEvent)
+        if incoming.tenant_id and not (is_confined or context.is_from_broker or is_replay):
             event = confine_event(event, incoming.tenant_id)
         context.describe(event)
         if context.tenant and not meta.batch:

@@ -27,6 +27,7 @@ from cloudevents.core.v1.event import CloudEvent
 
 from automation.errors import InvalidEvent
 from automation.events.encoding import to_binary_headers
+from automation.events.event_rules import RuleViolation, check_content_type
 from automation.events.field_readers import header_attributes, header_text, validation_error
 from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, media_type
@@ -34,6 +35,7 @@ from automation.events.model import Event, EventMeta, Reply
 from automation.events.parser import is_custom_type, parse, parse_custom_event
 from components.manifests.function import START_EVENT
 from service.http import strict_json
+from service.http.event_data import parse_data, parse_structured
 from service.http.request_context import RequestContext
 from service.http.strict_json import InvalidJson
 
@@ -48,8 +50,12 @@ _INVOCATION_TYPE: Final = START_EVENT
 """The control plane only observes these events. Their data is for the function, and may be text or bytes."""
 _JSON: Final = re.compile(r"(?:application|text)/(?:[a-z0-9.!#$&^_-]+\+)?json")
 _DEFAULT_TYPE: Final = "application/json"
+_PLAIN_TYPE: Final = re.compile(r"[\w.-]*", re.ASCII)
+_FORM: Final = "application/x-www-form-urlencoded"
 _ALLOWED_TYPES: Final = f"application/json with Ce-* headers, {STRUCTURED}, or {BATCH}"
-_ATTRIBUTE_HINT: Final = "send it as a Ce-* header, or inside a structured event"
+_ATTRIBUTE_HINT: Final = (
+    f"send it as a Ce-* header, or inside a structured event with the content type {STRUCTURED}"
+)
 _ALLOWED: Final = {
     "specversion": "1.0",
     "time": "an RFC 3339 timestamp with a time zone, such as 2026-01-31T12:00:00Z",
@@ -63,7 +69,7 @@ _LOGGED: Final = ("id", "source", "type", "subject", "correlationid", "tracepare
 
 @dataclass(frozen=True)
 class Received:
-    """A decoded event: its context attributes, its JSON data (None if absent) and the content mode."""
+    """A decoded event: its context attributes, its data (None if absent) and the content mode."""
 
     attributes: Mapping[str, Any]
     data: Any
@@ -74,17 +80,21 @@ def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     """Decode an HTTP message with lower-case header names. Raises InvalidEvent with every problem."""
     fields = list(headers)
     by_name = dict(fields)
-    if by_name.get("ce-type") == _INVOCATION_TYPE and not _is_json(by_name.get("content-type", "")):
+    event_type = read_header_type(by_name)
+    if event_type == _INVOCATION_TYPE and not _is_json(by_name.get("content-type", "")):
         by_name.pop("content-type", None)
         body = b""
     problems = _duplicate_headers(fields) if len(by_name) < len(fields) else []
-    if _check_content_type(by_name, problems).startswith("application/cloudevents"):
+    if event_type and is_custom_type(event_type) and _is_opaque(by_name.get("content-type")):
+        with _collect_problems(problems, "data"):
+            received = _decode_binary(by_name, body)
+    elif _check_content_type(by_name, problems).startswith("application/cloudevents"):
         with _collect_problems(problems, "body"):
-            received = _decode_structured(strict_json.loads(body), "structured", by_name)
+            received = _decode_structured(parse_structured(body), "structured", by_name)
     else:
         data = None
         with _collect_problems(problems, "data"):
-            data = strict_json.loads(body) if body else None
+            data = parse_data(event_type, body) if body else None
         with _collect_problems(problems, "data"):
             received = _decode_binary(by_name, data)
     if problems:
@@ -109,6 +119,12 @@ def _duplicate_headers(fields: list[tuple[str, str]]) -> list[str]:
         for name, count in Counter(name for name, _ in fields).items()
         if count > 1 and (name.startswith("ce-") or name == "content-type")
     ]
+
+
+def read_header_type(headers: Mapping[str, str]) -> str:
+    """Return the type of an event in binary mode. An encoded command must not pass for a custom event."""
+    text = headers.get("ce-type", "")
+    return text if _PLAIN_TYPE.fullmatch(text) else header_attributes({"ce-type": text})["type"]
 
 
 def is_batch(headers: Mapping[str, str]) -> bool:
@@ -225,21 +241,34 @@ def _check_content_type(headers: Mapping[str, str], problems: list[str]) -> str:
 
 
 def _pop_payload(document: dict[str, Any]) -> Any:
-    """Remove the data from a structured event and return it. Base64 data must also be JSON."""
+    """Remove the data from a structured event and return it. Only a custom event's need not be JSON."""
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
-    datacontenttype = document.get("datacontenttype") or "application/json"
-    if not isinstance(datacontenttype, str) or not _is_json(datacontenttype):
-        if document.get("type") == _INVOCATION_TYPE:
-            return None
+    event_type, datacontenttype = document.get("type"), document.get("datacontenttype") or "application/json"
+    is_json = isinstance(datacontenttype, str) and _is_json(datacontenttype)
+    if not is_json and event_type == _INVOCATION_TYPE:
+        return None
+    if not (is_json or (is_custom_type(event_type) and _is_opaque(datacontenttype))):
         raise InvalidJson("datacontenttype is not JSON; allowed: application/json")
     if encoded is None:
         return data
     if data is not None:
         raise InvalidJson("data and data_base64 are mutually exclusive; send only one of them")
     try:
-        return strict_json.loads(base64.b64decode(encoded, validate=True))
+        content = base64.b64decode(encoded, validate=True)
+        return parse_data(event_type, content) if is_json else content
     except (binascii.Error, TypeError, ValueError) as error:
-        raise InvalidJson(f"data_base64 does not contain valid JSON: {error}") from None
+        expected = "JSON" if is_json else "base64"
+        raise InvalidJson(f"data_base64 does not contain valid {expected}: {error}") from None
+
+
+def _is_opaque(content_type: object) -> bool:
+    """Return whether a value is the media type of data that is neither JSON nor further events."""
+    try:
+        check_content_type(content_type)
+    except RuleViolation:
+        return False
+    # curl sends the type of a form by default, so the sender of such data has usually meant JSON.
+    return media_type(str(content_type)) not in ("", _FORM) and not _is_json(str(content_type))
 
 
 def _is_json(content_type: str) -> bool:

@@ -17,6 +17,10 @@ class InvalidJson(ValueError):
     """The input is not acceptable JSON. The message describes the problem without quoting data."""
 
 
+class UnsupportedJson(InvalidJson):
+    """The input may be well-formed, but exceeds a limit or is ambiguous."""
+
+
 def loads(text: bytes | str) -> Any:
     """Parse a JSON document. Raises InvalidJson."""
     try:
@@ -28,12 +32,22 @@ def loads(text: bytes | str) -> Any:
     except json.JSONDecodeError as error:
         raise InvalidJson(f"malformed JSON at line {error.lineno} column {error.colno}") from None
     except RecursionError:
-        raise InvalidJson(_TOO_DEEP) from None
+        raise UnsupportedJson(_TOO_DEEP) from None
     except ValueError:
-        raise InvalidJson("a number has too many digits") from None
+        raise UnsupportedJson("a number has too many digits") from None
     if is_deeper_than(value, MAX_DEPTH):
-        raise InvalidJson(_TOO_DEEP)
+        raise UnsupportedJson(_TOO_DEEP)
     return value
+
+
+def check_syntax(text: bytes) -> None:
+    """Raise InvalidJson unless a runtime wrapper can parse a document. The limits of `loads` do not apply."""
+    try:
+        json.loads(text.decode(), object_pairs_hook=len, parse_constant=_reject_constant)
+    except RecursionError:
+        raise InvalidJson("nested too deeply; allowed: 900 levels") from None
+    except ValueError as error:
+        raise InvalidJson(f"malformed JSON: {error}") from None
 
 
 _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
@@ -42,7 +56,7 @@ _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     keys = dict(pairs)
     if len(keys) != len(pairs):
-        raise InvalidJson("an object has duplicate keys")
+        raise UnsupportedJson("an object has duplicate keys")
     return keys
 
 
@@ -53,7 +67,7 @@ def _reject_constant(name: str) -> NoReturn:
 def _parse_finite_float(text: str) -> float:
     number = float(text)
     if not math.isfinite(number):
-        raise InvalidJson("a number is too large")
+        raise UnsupportedJson("a number is too large")
     return number
 
 

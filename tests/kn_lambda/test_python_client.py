@@ -8,7 +8,16 @@ import tarfile
 
 import pytest
 
-from kn_lambda import AccessDenied, Client, DeploymentFailed, InvalidRequest, NotFound, Pending, Unavailable
+from kn_lambda import (
+    AccessDenied,
+    Client,
+    DeploymentFailed,
+    InvalidRequest,
+    InvocationFailed,
+    NotFound,
+    Pending,
+    Unavailable,
+)
 from kn_lambda.sdk import archives
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.tinyserver import Response, TinyServer
@@ -218,3 +227,10 @@ def test_deployment_without_a_spec_keeps_the_settings(plane):
         with pytest.raises(Pending):
             plane.client.deploy(NAME, b"{}", spec=spec)
         assert plane.requests[-1].body["type"] == f"io.knative.lambda.command.{command}"
+
+
+def test_result_that_python_cannot_parse_is_the_functions_failure(plane):
+    plane.answers = [Response(200, b'{"result":{"body":' + b"[" * 1_000_000 + b"]" * 1_000_000 + b"}}")]
+
+    with pytest.raises(InvocationFailed, match="nested too deeply"):
+        plane.client.invoke(NAME)

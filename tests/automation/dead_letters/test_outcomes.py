@@ -111,3 +111,9 @@ def test_plain_success_becomes_a_response_event():
     assert (response.headers["ce-type"], response.headers["ce-causationid"]) == (SUCCESS, "order%201")
     assert json.loads(response.body)["result"] == {"statusCode": 201, "body": [1]}
     assert add_outcome(PAY, {}, b"", response, NOW) is response
+
+
+def test_plain_result_above_the_limit_is_a_failed_outcome_without_a_retry():
+    response = add_outcome(PAY, {}, json.dumps(START).encode(), HttpResponse(200, {}, bytes(65_537)), NOW)
+    assert (response.status, response.headers["ce-type"]) == (200, "io.knative.lambda.response.error")
+    assert "at most 65536" in json.loads(response.body)["error"]["message"]

@@ -1,0 +1,52 @@
+"""Parses an event's data by the rules for its type.
+
+The control plane acts on the data of a command, which must therefore be strict JSON. It only passes on the
+data of a custom event, a start event or a response. Such data is parsed again if the strict parser rejects
+it, so that ordinary events cost nothing more.
+"""
+
+from typing import Any
+
+from automation.events.json_members import read_members
+from automation.events.json_text import JsonText
+from automation.events.outcome_events import FAILURE_TYPES, SUCCESS
+from automation.events.parser import is_custom_type
+from automation.events.results import parse_response
+from components.manifests.function import START_EVENT
+from service.http import strict_json
+from service.http.strict_json import UnsupportedJson
+
+
+def parse_data(event_type: object, text: bytes) -> Any:
+    """Return an event's JSON data. That of a custom event may remain JsonText. Raises InvalidJson."""
+    try:
+        return strict_json.loads(text)
+    except UnsupportedJson as error:
+        if event_type == START_EVENT:
+            return None
+        if is_custom_type(event_type):
+            strict_json.check_syntax(text)
+            return JsonText(text)
+        if event_type not in (SUCCESS, *FAILURE_TYPES):
+            raise
+        try:
+            return parse_response(text)
+        except ValueError:
+            raise error from None
+
+
+def parse_structured(body: bytes) -> Any:
+    """Return a structured event, whose attributes are always strict JSON. Raises InvalidJson."""
+    try:
+        return strict_json.loads(body)
+    except UnsupportedJson as error:
+        try:
+            members = read_members(body, rejects_duplicates=True)
+        except ValueError:
+            raise error from None
+        data = members.pop("data", b"null")
+        attributes = {name: strict_json.loads(text) for name, text in members.items()}
+        event_type = attributes.get("type")
+        if not (is_custom_type(event_type) or event_type in (START_EVENT, SUCCESS, *FAILURE_TYPES)):
+            raise
+        return {**attributes, "data": parse_data(event_type, data)}
