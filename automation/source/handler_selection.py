@@ -94,7 +94,8 @@ def select(
     ):
         problem = (
             f"no handler was found in {list_paths(unusable)}; check the file's name and its function "
-            f"`handler`, or set spec.runtime.handler to {_label(code, own.entry, own.function)} if that should run"
+            f"`handler`, or set spec.runtime.handler to {_label(code, own.entry, own.function)} if "
+            "that should run"
         )
         if may_choose and not kept:  # The function would keep the fallback even after the file is corrected.
             raise AmbiguousEntryPoint(problem)

@@ -1,5 +1,6 @@
 """Notes on uploaded files that their author probably did not mean to deploy as they are."""
 
+import codecs
 import contextlib
 import posixpath
 import re
@@ -9,6 +10,7 @@ from typing import Final
 
 from automation.source.archives import SUFFIXES
 from automation.source.code import Code
+from automation.source.handler_files import SCRIPTS
 from automation.source.limits import list_paths
 from kn_common import textfiles
 
@@ -30,6 +32,19 @@ def describe_files(code: Code) -> Iterator[str]:
         )
     if paths := [path for path in code if "/" not in path and path.lower().endswith(SUFFIXES)]:
         yield f"not extracted: {list_paths(paths)}; to deploy an archive, remove the code beside it"
+
+
+def describe_misread_files(code: Code, entry: str) -> Iterator[str]:
+    """Yield notes on names and encodings that work on Windows, and cause no error in the build."""
+    for path in code:
+        for name in ("requirements.txt", "package.json"):
+            if name not in code and path.lower() in (name, f"{name}.txt"):
+                yield f"the packages in {path} are not installed; rename it to {name}"
+    if entry.endswith(SCRIPTS) and entry in code:
+        try:
+            codecs.getincrementaldecoder("utf-8")().decode(code.head(entry))
+        except UnicodeDecodeError as error:
+            yield f"{entry} is not UTF-8 (byte {error.start + 1}), so its text is garbled; save it as UTF-8"
 
 
 def _list_ignored(code: Code) -> list[str]:

@@ -297,3 +297,10 @@ def test_notes_name_files_that_were_not_meant_for_the_image():
     notes = upload_notes.describe_files(files.with_file(".funcignore", b"tests/\r\n*.log\r\n!b.log"))
     starts = "the image contains .env;", "the image contains a.log, tests,", "not extracted: code.zip;"
     assert all(note.startswith(start) for note, start in zip(notes, starts, strict=True))
+
+
+def test_notes_name_files_that_only_windows_reads_correctly():
+    files = code({"index.js": "'é';".encode("cp1252"), "Package.json": "{}"})
+    name, encoding = upload_notes.describe_misread_files(files, "index.js")
+    assert name == "the packages in Package.json are not installed; rename it to package.json"
+    assert encoding.startswith("index.js is not UTF-8 (byte 2)")
