@@ -28,7 +28,7 @@ from automation.dependencies import Dependencies
 from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
-from automation.errors import DependencyUnavailable, PlatformError
+from automation.errors import DependencyUnavailable, PlatformError, Suspended
 from automation.events.function_ids import tenant_of
 from automation.events.model import (
     BuildRequest,
@@ -46,6 +46,7 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.outbox_events import Kind
+from automation.events.types import TYPE_PREFIX
 from automation.function_stacks import records
 from automation.functions import replies
 from automation.functions.inputs import BuildAdmitted, Observation, ReplayTestEnded
@@ -74,6 +75,7 @@ from automation.periodic.task_leases import TaskLease
 from automation.policies import event_admission
 from automation.policies.update_policies import select_collaborators
 from automation.provenance.store import ProvenanceQueries
+from automation.quotas.tenant_records import State
 from automation.runs.callbacks import OutcomeCallbacks
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.outcomes import RecentOutcomes
@@ -89,7 +91,7 @@ from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.failure_causes import FailureCauses
 from automation.status.live_status import LiveStatus
 from automation.status.tenant_usage import TenantUsage
-from automation.tenants import deletion
+from automation.tenants import deletion, suspension
 from automation.tenants.held_events import HeldEvents
 from automation.tenants.manager import TenantManager
 from automation.tenants.suspension import Suspensions
@@ -142,8 +144,15 @@ class Automation:
             tracer=deps.tracer,
             system=system,
         )
+        self.held_events = HeldEvents(deps)
         self.backlogs = Backlogs(
-            settings, deps.delivery_reports, deps.topology, lambda: self.function_queues, deps.state, system
+            settings,
+            deps.delivery_reports,
+            deps.topology,
+            lambda: self.function_queues,
+            deps.state,
+            self.held_events,
+            system,
         )
         close_first(self.backlogs)
         audit_sink = deps.outbox.find_sink(Kind.AUDIT) if deps.outbox else None
@@ -300,7 +309,6 @@ class Automation:
         )
 
         # Tenants.
-        self.held_events = HeldEvents(deps)
         self.tenants = TenantManager(
             deps=deps,
             held_events=self.held_events,
@@ -309,7 +317,12 @@ class Automation:
             start_task=start_task,
         )
         self.suspensions = Suspensions(
-            deps, self.held_events, self.process_observation, durable.executions.wake
+            deps,
+            self.held_events,
+            self.process_observation,
+            durable.executions.wake,
+            read_queued=self.backlogs.read_queued,
+            rebuild=self._rebuild_lost_image,
         )
         self.tenant_deletions = deletion.TenantDeletions(
             deps=deps,
@@ -475,6 +488,8 @@ class Automation:
         """
         restoration = await self.readers.call(self.restorer.restore, function, renew=renew)
         if restoration.action is Action.BUILD:
+            if self.deps.tenants.get(function.owner).state == State.SUSPENDED and restoration.revision:
+                raise Suspended(f"tenant {function.owner} is suspended; resuming it rebuilds the function")
             await self.handle(BuildStart.rebuild(meta, function, restoration.revision, restoration.why))
         elif restoration.action is Action.HEAL:
             self.periodic_tasks.trigger(ROLLOUTS)
@@ -522,6 +537,17 @@ class Automation:
             self.periodic_tasks.trigger(ROLLOUTS)
         if reply.status == replies.HELD or (build_started and settings.pushes_images):
             self.periodic_tasks.trigger(REPLAY_TESTS)
+
+    def _rebuild_lost_image(self, function: FunctionId) -> None:
+        """Start the build that a restore had to omit during a suspension. Raises errors that may pass."""
+        event_id, event_type = str(self.deps.system.uuid()), f"{TYPE_PREFIX}command.build.retry"
+        meta = EventMeta(id=event_id, source=suspension.SOURCE, type=event_type, correlation_id=event_id)
+        try:
+            if (plan := self.restorer.plan(function)).action is Action.BUILD:
+                self.process_event(BuildStart.rebuild(meta, function, plan.revision, plan.why))
+        except PlatformError as error:
+            if error.retry_after is not None:  # Otherwise the function's status reports the missing image.
+                raise
 
     def _check_storage(self) -> None:
         self.deps.store.check()

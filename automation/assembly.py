@@ -88,7 +88,7 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
 from automation.status import health_alerts, schedules
-from automation.tenants import deletion, stored_data, suspension
+from automation.tenants import deletion, held_event_expiry, stored_data, suspension
 from components import naming
 from components.delivery_modes import AMQP
 from components.manifests import registry_garbage, storage_volume
@@ -387,6 +387,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     )
     rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
     replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)
+    held_expiry = held_event_expiry.HeldEventExpiry(
+        deps, automation.held_events, automation.backlogs.count_dead_letters
+    )
     index_repair = IndexRepair(deps.objects, deps.runs, clock, deps.renewals.is_rolling_update)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     restarts = ContainerRestarts(deps.pod_logs.pods, deps.services.set_image, deps.system.now)
@@ -443,6 +446,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             suspension.CHECK_SECONDS,
             automation.suspensions.next_interval,
         ),
+        PeriodicTask(held_event_expiry.TASK, held_expiry.run_once, held_event_expiry.CHECK_SECONDS),
         PeriodicTask(deletion.TASK, automation.tenant_deletions.run_once, deletion.CHECK_SECONDS),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),

@@ -984,7 +984,7 @@ paths:
                 properties:
                   purged: {type: integer, description: The number of deleted events.}
                   overflow: {type: integer, description: How many of them were in the dead-letter queue.}
-                  complete: {type: boolean, description: 'Whether the whole dead-letter queue was read. If not, repeat the request.'}
+                  complete: {type: boolean, description: 'Whether the whole dead-letter queue was read and no held event is left. If not, repeat the request.'}
                 required: [purged, overflow, complete]
                 additionalProperties: false
         '401': *unauthorized
@@ -2211,7 +2211,7 @@ components:
             events: {type: [integer, 'null'], description: 'Their number, or null if it is unknown.'}
             age_seconds: {type: [number, 'null'], description: 'How long the oldest has waited. It is null if there is none, and with Triggers.'}
             full: {type: boolean, description: Whether senders get 429.}
-            error: {type: [string, 'null'], description: Why their number is unknown.}
+            error: {type: [string, 'null'], description: Why their number is unknown or only a lower bound.}
           required: [events, age_seconds, full, error]
           additionalProperties: false
       required: [state, conditions]

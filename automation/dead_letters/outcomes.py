@@ -74,8 +74,21 @@ def build_outcome(
         ids = ids._replace(extensions={**ids.extensions, **cause})
     # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
     outcome = build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
-    if not is_discarded:
-        return outcome
+    return _mark_discarded(outcome) if is_discarded else outcome
+
+
+def build_expiry_outcome(
+    function: FunctionId, event: HttpEvent, message: str, now: datetime.datetime, *, is_discarded: bool
+) -> ResponseEvent:
+    """Return the final outcome of a held event that has never been delivered."""
+    context = _read_context(to_stored_message(event, retries=0, most_replays=1, now=now))
+    error = {"code": "SYSTEM_ERROR", "message": message, "retryable": False}
+    ids = InvocationIds.read(function, event.attributes)
+    outcome = build_failure(ids, error, now, will_replay=False, **context, **vars(function))
+    return _mark_discarded(outcome) if is_discarded else outcome
+
+
+def _mark_discarded(outcome: ResponseEvent) -> ResponseEvent:
     headers, body = mark_discarded(outcome.headers, outcome.body)
     return ResponseEvent(status=outcome.status, headers=headers, body=body)
 

@@ -3,7 +3,7 @@
 The consumer and the local Broker report their backlogs at BROKER_URL. eventing-rabbitmq reports nothing, so
 the dead-letter service, which has a connection to RabbitMQ, counts the events in a Trigger's queue. Their age
 stays unknown: AMQP shows a message only by delivering it. That service also purges all kinds of queues,
-together with the overflow in the dead-letter queue.
+together with the overflow in the dead-letter queue. The held events of a paused function count as well.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import BuildRequest, FunctionEvent, FunctionId, FunctionRollback, ServiceDelete
-from automation.functions.backlog import Backlog
+from automation.functions.backlog import MAX_PURGED_HELD, Backlog
 from automation.functions.missed_work import DeadLetterReport
 from automation.functions.state import FunctionState, Phase
 from automation.ports import Topology
@@ -70,7 +70,7 @@ class Purged(NamedTuple):
     queued: int
     overflow: int
     complete: bool
-    """Whether the whole dead-letter queue was read."""
+    """Whether the whole dead-letter queue was read, and no held event is left."""
 
 
 class FunctionQueues(Protocol):
@@ -89,6 +89,16 @@ class FunctionQueues(Protocol):
         """Delete a function's overflow, and the events that wait in its queues."""
 
 
+class HeldBacklogs(Protocol):
+    """The events of paused and suspended functions. Its methods raise PlatformError."""
+
+    def read_backlog(self, function: FunctionId) -> Backlog:
+        """Return the number and the age of a function's events."""
+
+    def discard(self, function: FunctionId, limit: int) -> int:
+        """Delete a function's oldest events, and return their number."""
+
+
 class Backlogs:
     """Call coroutines from one event loop, and other methods from threads. IDs must have their names."""
 
@@ -99,8 +109,10 @@ class Backlogs:
         topology: Topology | None,
         get_queues: Callable[[], FunctionQueues | None],
         get_state: Callable[[FunctionId], FunctionState],
+        held: HeldBacklogs,
         system: System,
     ) -> None:
+        self._held = held
         self._environment = settings.environment
         self._has_consumer = not settings.triggers or bool(settings.switching_to)
         self._reports = reports
@@ -112,8 +124,6 @@ class Backlogs:
 
     async def observe(self, function: FunctionId) -> Backlog | None:
         """Return a function's backlog, or None if this process observes none."""
-        if not (self._reports or self._topology):
-            return None
         try:
             async with asyncio.timeout(READ_TIMEOUT_SECONDS):
                 return await self._threads.run(partial(self._read, function), requester())
@@ -140,7 +150,7 @@ class Backlogs:
 
     async def purge(self, function: FunctionId) -> Purged:
         """Delete the events that wait for a function. Raises PlatformError."""
-        return await self._threads.run(partial(self._purge, function), requester())
+        return await self._threads.run(partial(self._purge_with_held, function), requester())
 
     @contextlib.contextmanager
     def purge_deleted(self, event: FunctionEvent) -> Iterator[None]:
@@ -170,7 +180,28 @@ class Backlogs:
         """Release threads."""
         self._threads.close()
 
-    def _read(self, function: FunctionId) -> Backlog:
+    def read_queued(self, function: FunctionId) -> Backlog | None:
+        """Like `observe`, but without held events, and block the calling thread."""
+        try:
+            return self._count_queued(function) if self._reports or self._topology else None
+        except PlatformError as error:
+            return Backlog(events=None, error=error.message)
+
+    def _read(self, function: FunctionId) -> Backlog | None:
+        held, queued = self._held.read_backlog(function), self.read_queued(function)
+        if not (held.events and queued):
+            return held if held.events else queued
+        events = held.events + (queued.events or 0)
+        return replace(held, events=events, full=queued.full, error=held.error or queued.error)
+
+    def _purge_with_held(self, function: FunctionId) -> Purged:
+        """Purge the queues first, because their events become held ones. Those need no access to queues."""
+        is_only_held = not self._find_queues() and self._held.read_backlog(function).events
+        queued, overflow, complete = Purged(0, 0, complete=True) if is_only_held else self._purge(function)
+        held = self._held.discard(function, MAX_PURGED_HELD)
+        return Purged(queued + held, overflow, complete and held < MAX_PURGED_HELD)
+
+    def _count_queued(self, function: FunctionId) -> Backlog:
         """Return the sum of a function's queues. It has several while the delivery mode is switched."""
         backlog = self._read_report().backlogs.get(function.name, Backlog())
         unreported = self._trigger_queues(function) if self._reports else self._all_queues(function)

@@ -6,26 +6,40 @@ A Trigger cannot be paused, and loses its queue when it is deleted. In both deli
 suspended function therefore go to the control plane, as those of a durable function do.
 """
 
+import contextlib
+import datetime
 import json
-from collections.abc import Iterator, Mapping
-from itertools import filterfalse, islice
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
+from itertools import filterfalse, islice, takewhile
 from typing import Final
 
 from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
+from automation.dead_letters.outcomes import build_expiry_outcome
 from automation.dependencies import Dependencies
 from automation.events.http_binding import PREFIX, TRACE
+from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
+from automation.functions.backlog import Backlog
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected
 from automation.quotas.storage_budget import StorageBudget, compute_cost, locate_budgets
+from components import naming
+from kn_common.expiring_cache import ExpiringCache
 
-FOLDER: Final = "runs/held/"
+FOLDER: Final = naming.HELD_EVENTS
 TENANT_KEYS: Final = (TenantKeys(FOLDER), locate_budgets(FOLDER))
 DAILY_BYTES: Final = 2**30
 """How much one tenant can add in a day."""
-_BATCH_EVENTS: Final = 100
-_THREADS: Final = 8
+MAX_COUNTED: Final = 10_000
+"""Counting takes one request for every 1,000 events."""
+COUNT_CACHE_SECONDS: Final = 15.0
+_THREADS: Final = 16
+_TIME_FORMAT: Final = "%Y%m%dT%H%M%S.%f"
+_KEY: Final = re.compile(rf"{FOLDER}[^/]+/[^/]+/[0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}_[^/]+")
+_EXPIRED: Final = "the event expired while its function was paused or its tenant was suspended"
 
 
 class HeldEvents:
@@ -33,6 +47,7 @@ class HeldEvents:
 
     def __init__(self, deps: Dependencies) -> None:
         self._deps = deps
+        self._backlogs = ExpiringCache[FunctionId, Backlog](COUNT_CACHE_SECONDS, deps.system)
         days = deps.settings.storage.context_days
         has_room = deps.volume.has_room_for_detail if deps.settings.has_cluster_storage else None
         self._budget = StorageBudget(
@@ -53,34 +68,71 @@ class HeldEvents:
         }
         stored, deps = json.dumps(kept).encode() + b"\n" + body, self._deps
         if has_room := self._budget.spend(function, compute_cost(len(stored), 1)):
-            key = f"{FOLDER}{function}/{deps.clock():%Y%m%dT%H%M%S.%f}_{deps.system.uuid().hex}"
+            key = f"{FOLDER}{function}/{deps.clock():{_TIME_FORMAT}}_{deps.system.uuid().hex}"
             deps.objects.put(key + deps.ownership.key_suffix, stored, "application/octet-stream")
         return has_room
 
-    def list_functions(self, tenant: str) -> list[FunctionId]:
-        """Return the functions of a tenant that have events."""
+    def list_functions(self, tenant: str = "") -> list[FunctionId]:
+        """Return the functions of one or all tenants that have events."""
         functions = (
             FunctionId(*key.split("/")[-3:-1])
             for prefix in tenant_prefixes(FOLDER, tenant)
             for key in first_keys_per_folder(self._deps.objects, prefix, 1)
+            if key.removeprefix(FOLDER).count("/") == 2
         )
         return [function for function in functions if any(self._list_keys(function))]
 
-    def release(self, function: FunctionId) -> int:
+    def read_backlog(self, function: FunctionId) -> Backlog:
+        """Return the recent number and age of a function's events. An active function costs no request."""
+        record = self._deps.tenants.get(function.owner)
+        if not (record.suspends(function) or record.changed_at):
+            return Backlog()
+        return self._backlogs.get_or_load(function, partial(self._count, function))
+
+    def release(self, function: FunctionId, limit: int) -> int:
         """Publish a function's oldest events, and return their number. Raises BacklogFull."""
         self._deps.triggers.require_ready(function)
-        keys = islice(self._list_keys(function), _BATCH_EVENTS)
-        with self._deps.system.executor(_THREADS, "held events") as pool:
-            return len(list(pool.map(self._publish, keys)))
+        return self._remove(function, self._publish, islice(self._list_keys(function), limit))
 
-    def discard(self, function: FunctionId) -> None:
-        """Delete a function's events."""
-        with self._deps.system.executor(_THREADS, "held events") as pool:
-            list(pool.map(self._deps.objects.delete, self._list_keys(function)))
+    def discard(self, function: FunctionId, limit: int | None = None) -> int:
+        """Delete a function's events, and return their number."""
+        return self._remove(function, self._deps.objects.delete, islice(self._list_keys(function), limit))
+
+    def expire(
+        self, function: FunctionId, cutoff: datetime.datetime, limit: int, has_room: Callable[[], bool]
+    ) -> int:
+        """Give the events from before `cutoff` their outcome, and return their number.
+
+        `has_room` says whether they may become dead letters.
+        """
+        oldest = islice(self._list_keys(function), limit)
+        if not (keys := list(takewhile(lambda key: _parse_time(key) < cutoff, oldest))):
+            return 0
+        if (state := self._deps.state(function)).is_gone:
+            return self.discard(function, limit)
+        return self._remove(function, partial(self._expire, state.function, has_room=has_room()), keys)
+
+    def _count(self, function: FunctionId) -> Backlog:
+        keys = list(islice(self._list_keys(function), MAX_COUNTED))
+        return Backlog(
+            events=len(keys),
+            age_seconds=max(0.0, (self._deps.clock() - _parse_time(keys[0])).total_seconds())
+            if keys
+            else None,
+            error=f"only {MAX_COUNTED:,} held events are counted" if len(keys) == MAX_COUNTED else None,
+        )
+
+    def _remove(self, function: FunctionId, remove: Callable[[str], None], keys: Iterable[str]) -> int:
+        try:
+            with self._deps.system.executor(_THREADS, "held events") as pool:
+                return len(list(pool.map(remove, keys)))
+        finally:
+            self._backlogs.discard(function)
 
     def _list_keys(self, function: FunctionId) -> Iterator[str]:
         """Yield a function's events, without those of another environment that shares the bucket."""
-        return filterfalse(self._deps.ownership.is_foreign, self._deps.objects.keys(f"{FOLDER}{function}/"))
+        keys = filter(_KEY.fullmatch, self._deps.objects.keys(f"{FOLDER}{function}/"))
+        return filterfalse(self._deps.ownership.is_foreign, keys)
 
     def _publish(self, key: str) -> None:
         deps = self._deps
@@ -92,8 +144,34 @@ class HeldEvents:
         try:
             deps.broker.send(Message(body=body, content_type=content_type, headers=headers, has_sender=True))
         except EventRejected as error:  # It must not hold up the events behind it.
-            if not deps.dead_letters:
+            if not self._store_dead_letter(json.loads(head), body, 400, str(error)):
                 raise
-            failure = failure_attributes(400, deps.settings.delivery.broker_uri, str(error).encode())
-            deps.dead_letters.store(*add_failure_attributes(json.loads(head), body, failure))
         deps.objects.delete(key)
+
+    def _expire(self, function: FunctionId, key: str, *, has_room: bool) -> None:
+        deps = self._deps
+        if not (stored := deps.objects.get(key)):
+            return
+        head, _, body = stored.partition(b"\n")
+        is_kept = has_room and self._store_dead_letter(json.loads(head), body, 403, _EXPIRED)
+        event = parse_http_event(json.loads(head).items(), body)
+        outcome = build_expiry_outcome(function, event, _EXPIRED, deps.clock(), is_discarded=not is_kept)
+        headers = dict(outcome.headers)
+        with contextlib.suppress(EventRejected):  # A retry would be rejected too.
+            deps.broker.send(
+                Message(body=outcome.body, content_type=headers.pop("content-type"), headers=headers)
+            )
+        deps.objects.delete(key)
+
+    def _store_dead_letter(self, headers: Mapping[str, str], body: bytes, status: int, reason: str) -> bool:
+        """Return whether a sink has accepted it. With the Broker as its receiver, it causes no outcome."""
+        if sink := self._deps.dead_letters:
+            failure = failure_attributes(status, self._deps.settings.delivery.broker_uri, reason.encode())
+            with contextlib.suppress(EventRejected):
+                sink.store(*add_failure_attributes(headers, body, failure))
+                return True
+        return False
+
+
+def _parse_time(key: str) -> datetime.datetime:
+    return datetime.datetime.fromisoformat(key.rpartition("/")[2].partition("_")[0] + "Z")

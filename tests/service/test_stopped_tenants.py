@@ -1,5 +1,7 @@
 """With `defaults: v0.5`, a suspended tenant has no pods. The reference model covers its rollouts."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from automation.functions.inputs import RolloutObserved
@@ -63,7 +65,7 @@ async def test_waiting_run_continues_on_its_own_revision(world):
     handler, called = await deploy_refunds(world), []
     world.ready()
     run, first = await start_waiting_run(world.api), world.container()
-    await world.create("shop/refunds", durable={})
+    await world.create("shop/refunds", durable={}, timeoutSeconds=77)
     world.ready()
     second = world.container()
     world.functions.call = lambda name, *rest: called.append(name) or handler.call(name, *rest)
@@ -94,6 +96,28 @@ async def test_running_job_is_evicted_by_a_suspension_but_not_by_a_pause(tries, 
     assert [admit_jobs(world) for _ in range(3)][-1] == []
     await world.put_tenant(suspended=False)
     assert (admit_jobs(world), world.parts.runs.find(run).state) == (resumed, state)
+
+
+@cases(("v0.4",), ("v0.5",))
+async def test_resuming_rebuilds_the_image_that_a_restore_had_to_omit(defaults, make, terminal):
+    world = make(Platform, settings={"defaults": defaults})
+    await world.create("acme/app")
+    world.ready()
+    await set_suspended(world, True)
+    await world.deliver("held")
+    world.destination.gone.add(world.recorded.deployment.image)
+    status, out, _ = await (await terminal(world))("env", "restore", "--yes")
+    assert (status, "resuming it rebuilds" in out, world.latest_build().is_live) == (1, True, False)
+    world.starts.sent.clear()  # The command has probed the Broker.
+
+    await set_suspended(world, False)
+    build = world.latest_build()
+    assert (build.is_live, world.starts.sent) == (True, [])
+    world.destination.gone.clear()
+    world.complete(Mock(fields={**vars(build), "image_uri": build.image}))
+    world.ready()
+    await world.settle()
+    assert [event["id"] for event in world.starts.sent] == ["held"]
 
 
 async def test_gates_apply_to_a_stopped_function(make):

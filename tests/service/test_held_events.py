@@ -1,0 +1,80 @@
+"""Held events are a function's backlog, and each of them ends with a delivery, a purge or an outcome."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from automation.errors import DependencyUnavailable
+from automation.functions.backlog import Backlog
+from automation.functions.missed_work import DeadLetterReport
+from automation.tenants import held_events
+from automation.tenants.held_event_expiry import HeldEventExpiry
+from tests.automation.tables import cases
+from tests.service.test_tenant_management import Platform
+
+PATH = "/functions/acme/app"
+
+
+@pytest.fixture
+async def world(make):
+    world = make(Platform, console=True, parts={"dead_letters": Mock()})
+    await world.create("acme/app")
+    await world.api.put(f"{PATH}/pause")
+    await world.settle()
+    return world
+
+
+async def hold(world, count):
+    for number in range(count):
+        await world.deliver(f"e{number}")
+
+
+async def test_status_and_console_share_one_bounded_listing(world, monkeypatch):
+    monkeypatch.setattr(held_events, "MAX_COUNTED", 3)
+    await hold(world, 4)
+    world.clock.forward(minutes=3)
+    world.objects.keys = keys = Mock(wraps=world.objects.keys)
+    assert (await world.api.json(PATH))["status"]["backlog"]["events"] == 3
+    assert "Backlog: at least 3 events, oldest 3m" in (await world.api.get(f"/console{PATH}")).text
+    assert sum(call.args[0].startswith(held_events.FOLDER) for call in keys.call_args_list) == 1
+
+
+async def test_purged_events_do_not_run(world, terminal, monkeypatch):
+    for module in ("automation.status.backlogs", "kn_lambda.commands.backlog"):
+        monkeypatch.setattr(f"{module}.MAX_PURGED_HELD", 2)
+    await hold(world, 5)
+    world.objects.put(foreign := f"{held_events.FOLDER}acme/app/notes.txt", b"", "text/plain")
+    _, out, _ = await (await terminal(world))("backlog", "purge", "acme/app", "--yes")
+    await world.api.delete(f"{PATH}/pause")
+    await world.settle()
+    assert (out, world.starts.sent, foreign in world.list_keys()) == ("5 events deleted\n", [], True)
+
+
+async def test_release_follows_the_pace_of_the_function(world):
+    await hold(world, 50)
+    await world.api.delete(f"{PATH}/pause")
+    (task := world.automation.suspensions).run_once()
+    queued = [Backlog(), Backlog(), Backlog(events=5), Backlog(events=101), Backlog(events=5, full=True)]
+    task._read_queued = Mock(side_effect=queued)
+    assert [task.run_once() for _ in queued] == [10, 20, 10, 0, 0]
+
+
+@cases((True,), (False,))
+async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, world):
+    report = DeadLetterReport(has_ample_room=has_room)
+    task = HeldEventExpiry(world.parts, world.automation.held_events, lambda: report)
+    await world.deliver("old")
+    world.clock.forward(days=6, hours=17)
+    await world.deliver("recent")
+    assert task.run_once() == 0
+
+    world.clock.forward(hours=2)
+    world.starts.error = DependencyUnavailable("the Broker is down")
+    assert task.run_once() == 0
+    world.starts.error = None
+    assert [task.run_once(), task.run_once()] == [1, 0]
+
+    (outcome,) = world.starts.sent
+    assert (outcome["causationid"], outcome["willreplay"]) == ("old", "false")
+    assert (world.parts.dead_letters.store.called, "eventdiscarded" in outcome) == (has_room, not has_room)
+    assert world.automation.held_events.read_backlog(world.function).events == 1
