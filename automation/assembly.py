@@ -408,6 +408,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
         PeriodicTask("container restarts", restarts.run_once, RESTART_CHECK_SECONDS),
+        PeriodicTask("logs of restarts", automation.collector.read_restarted, RESTART_CHECK_SECONDS),
         PeriodicTask("capacity", deps.capacity.run_once, CAPACITY_SECONDS),
         PeriodicTask(LOGS, automation.collector.run_once, log_seconds),
         PeriodicTask(

@@ -127,6 +127,27 @@ class FunctionLogCollector:
             self._note_abandoned(existing, own, shares)
             return len(own)
 
+    def read_restarted(self, should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Read the pods whose container has restarted, and return their number. Raises DependencyUnavailable.
+
+        Kubernetes retains only the last exited container's log, and the next exit may precede the next poll.
+        """
+        with self._lock:
+            existing = self._list_pods() if self._pods else {}
+            restarted = [
+                buffer
+                for name, buffer in self._pods.items()
+                if name in existing and restarts_of(existing[name]) > buffer.restarts
+            ]
+            if restarted:
+                map_in_context(self._readers, lambda pod: pod.read(existing, should_stop), restarted)
+                map_in_context(
+                    self._readers,
+                    lambda pod: pod.flush(self._store),
+                    [pod for pod in restarted if pod.is_due],
+                )
+            return len(restarted)
+
     def close(self) -> None:
         """Store the buffers, and let the other replicas take over."""
         with self._lock:
@@ -292,7 +313,7 @@ class _PodBuffer:
         self._read_budget = BURST_CHARACTERS
         self.is_terminating = False
         """Whether the pod or its container is terminating, or another replica is about to read it."""
-        self._restarts = 0
+        self.restarts = 0
         self._read_to_end_at: float | None = None
         """When the last poll reached the end of the log. None if it did not."""
 
@@ -330,8 +351,8 @@ class _PodBuffer:
         self._read_budget = min(self._read_budget + CHARACTERS_PER_POLL, BURST_CHARACTERS)
         with Isolated("failed to read a pod log", kl_pod=self._name):
             restarts = restarts_of(pod)
-            self.is_terminating |= restarts > self._restarts
-            self._restarts = restarts
+            self.is_terminating |= restarts > self.restarts
+            self.restarts = restarts
             has_more = True
             while (
                 has_more

@@ -24,6 +24,8 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         succeeded=succeeded,
         tenant=str(context.attributes.get(function_ids.TENANT_ATTRIBUTE) or ""),
         event_id=str(context.attributes.get("causationid") or ""),
+        event_source=str(context.attributes.get("causationsource") or ""),
+        event_type=str(context.attributes.get("causationtype") or ""),
         result=to_json_text(body),
         code=str(error.get("code") or "RUNTIME_ERROR"),
         error="" if succeeded else str(error.get("message") or "the function failed"),

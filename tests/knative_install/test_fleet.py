@@ -165,7 +165,10 @@ def test_only_the_event_that_exhausts_the_memory_fails(fleet, tenant):
     (run,) = (run for run in fleet.client.list_runs(name) if run["event"]["id"] == fatal)
     for message in (outcome["error"]["message"], run["error"]["message"]):
         assert "out of memory (limit 512Mi)" in message
-    assert any("allocate" in line["text"] for line in fleet.client.get_logs(name, tail=500))
+    # The first container can exit before its pod's log is polled for the first time.
+    eventually(
+        lambda: sum("allocate" in line["text"] for line in fleet.client.get_logs(name, tail=500)) >= 5, 60
+    )
 
 
 def test_eviction_is_named_in_the_outcome_the_run_and_the_status(fleet, tenant):

@@ -218,6 +218,16 @@ def test_rotated_log_gets_a_note(changes_replica, world):
     assert world.lines() == ["one", log_gaps.DISCARDED, "nine"]
 
 
+def test_restarted_container_is_read_before_the_next_poll(world):
+    world.write("a", 1, "one")
+    world.collector.run_once()
+    world.write("a", 2, "last words")
+    assert world.collector.read_restarted() == 0
+    world.restart("a")
+    assert [world.collector.read_restarted() for _ in range(2)] == [1, 0]
+    assert world.lines() == ["one", "last words"]
+
+
 def test_restarted_container_gets_no_note(world):
     world.write("a", 1, "one")
     world.collector.run_once()
