@@ -12,6 +12,7 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.adapters.http.dead_letters import HttpDeadLetterSink
 from automation.app import Automation
 from automation.concurrency.resources import Resources
 from automation.concurrency.threads import FairSemaphore
@@ -19,6 +20,7 @@ from automation.events.model import Event
 from automation.ports import NULL_TRACER, Tracer
 from automation.runs.record import Run
 from automation.runs.traces import Trace, find_trace
+from automation.tenants import held_events
 from components.stages import owner_of
 from service.auth.data_access import DataAccess
 from service.auth.event_signatures import Signatures
@@ -157,6 +159,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     automation.function_queues = clients.add(
         HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
     )
+    if settings.dead_letters_url and not deps.dead_letters:
+        sink = HttpDeadLetterSink(settings.dead_letters_url, connections=held_events.THREADS)
+        automation.held_events.dead_letters = clients.add(sink)
     read_rate = FairRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
         tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events

@@ -36,7 +36,7 @@ DAILY_BYTES: Final = 2**30
 MAX_COUNTED: Final = 10_000
 """Counting takes one request for every 1,000 events."""
 COUNT_CACHE_SECONDS: Final = 15.0
-_THREADS: Final = 16
+THREADS: Final = 16
 _TIME_FORMAT: Final = "%Y%m%dT%H%M%S.%f"
 _KEY: Final = re.compile(rf"{FOLDER}[^/]+/[^/]+/[0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}_[^/]+")
 _EXPIRED: Final = "the event expired while its function was paused or its tenant was suspended"
@@ -47,6 +47,8 @@ class HeldEvents:
 
     def __init__(self, deps: Dependencies) -> None:
         self._deps = deps
+        self.dead_letters = deps.dead_letters
+        """Without a Knative Broker, only the HTTP service knows this sink, and sets it."""
         self._backlogs = ExpiringCache[FunctionId, Backlog](COUNT_CACHE_SECONDS, deps.system)
         days = deps.settings.storage.context_days
         has_room = deps.volume.has_room_for_detail if deps.settings.has_cluster_storage else None
@@ -124,7 +126,7 @@ class HeldEvents:
 
     def _remove(self, function: FunctionId, remove: Callable[[str], None], keys: Iterable[str]) -> int:
         try:
-            with self._deps.system.executor(_THREADS, "held events") as pool:
+            with self._deps.system.executor(THREADS, "held events") as pool:
                 return len(list(pool.map(remove, keys)))
         finally:
             self._backlogs.discard(function)
@@ -153,7 +155,7 @@ class HeldEvents:
         if not (stored := deps.objects.get(key)):
             return
         head, _, body = stored.partition(b"\n")
-        is_kept = has_room and self._store_dead_letter(json.loads(head), body, 403, _EXPIRED)
+        is_kept = has_room and self._store_dead_letter(json.loads(head), body, 410, _EXPIRED)
         event = parse_http_event(json.loads(head).items(), body)
         outcome = build_expiry_outcome(function, event, _EXPIRED, deps.clock(), is_discarded=not is_kept)
         headers = dict(outcome.headers)
@@ -165,8 +167,9 @@ class HeldEvents:
 
     def _store_dead_letter(self, headers: Mapping[str, str], body: bytes, status: int, reason: str) -> bool:
         """Return whether a sink has accepted it. With the Broker as its receiver, it causes no outcome."""
-        if sink := self._deps.dead_letters:
-            failure = failure_attributes(status, self._deps.settings.delivery.broker_uri, reason.encode())
+        if sink := self.dead_letters:
+            response = json.dumps({"error": reason}).encode()
+            failure = failure_attributes(status, self._deps.settings.delivery.broker_uri, response)
             with contextlib.suppress(EventRejected):
                 sink.store(*add_failure_attributes(headers, body, failure))
                 return True

@@ -140,7 +140,7 @@ def _restore_functions(args: Namespace, output: Output) -> int:
         output.info(_format_summary(plans))
         unrestored = [plan for plan in plans if plan["action"] == "impossible"]
         unrestored += _run_plans(service, plans, output)
-    rows = [(name_of(plan), plan["why"]) for plan in unrestored]
+    rows = [(name_of(plan), " ".join(plan["why"].split())) for plan in unrestored]
     output.result(
         unrestored,
         table(*add_stage_column(("NOT RESTORED", "REASON"), rows, "NOT RESTORED")),

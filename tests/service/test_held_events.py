@@ -6,18 +6,18 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.functions.backlog import Backlog
-from automation.functions.missed_work import DeadLetterReport
 from automation.tenants import held_events
 from automation.tenants.held_event_expiry import HeldEventExpiry
 from tests.automation.tables import cases
 from tests.service.test_tenant_management import Platform
+from tests.tinyserver import Response
 
 PATH = "/functions/acme/app"
 
 
 @pytest.fixture
 async def world(make):
-    world = make(Platform, console=True, parts={"dead_letters": Mock()})
+    world = make(Platform, console=True)
     await world.create("acme/app")
     await world.api.put(f"{PATH}/pause")
     await world.settle()
@@ -60,9 +60,13 @@ async def test_release_follows_the_pace_of_the_function(world):
 
 
 @cases((True,), (False,))
-async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, world):
-    report = DeadLetterReport(has_ample_room=has_room)
-    task = HeldEventExpiry(world.parts, world.automation.held_events, lambda: report)
+async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, make, other_program):
+    other_program.handler = lambda request: Response(200, {"functions": {}, "ample_room": has_room})
+    world = make(Platform, dead_letters_url=other_program.url, settings={"triggers": False})
+    await world.create("acme/app")
+    await world.put_tenant(suspended=True)
+    automation = world.automation
+    task = HeldEventExpiry(world.parts, automation.held_events, automation.backlogs.count_dead_letters)
     await world.deliver("old")
     world.clock.forward(days=6, hours=17)
     await world.deliver("recent")
@@ -76,5 +80,6 @@ async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, wo
 
     (outcome,) = world.starts.sent
     assert (outcome["causationid"], outcome["willreplay"]) == ("old", "false")
-    assert (world.parts.dead_letters.store.called, "eventdiscarded" in outcome) == (has_room, not has_room)
+    is_stored = any(request.headers.get("ce-id") == "old" for request in other_program.requests)
+    assert (is_stored, "eventdiscarded" in outcome) == (has_room, not has_room)
     assert world.automation.held_events.read_backlog(world.function).events == 1
