@@ -17,6 +17,7 @@ from automation.source import (
     handler_candidates,
     handler_files,
     languages,
+    monorepos,
     nodejs_build_scripts,
 )
 from automation.source.code import Code
@@ -77,6 +78,8 @@ def select(
     ranked = handler_candidates.rank_candidates(code, language, preferred)
     may_choose = by_definition or by_name is None or _is_rejected(code, by_name)
     kept = _locate_running(code, language, running, version)
+    if not (by_name or kept) and ranked and _has_web_member(code, language):
+        raise rejection  # The caller serves that member, and not a script beside it.
     if kept and by_name and not _stays(code, kept, ranked, preferred, version, may_choose=may_choose):
         kept = None
     if kept and by_name and kept.entry == preferred:
@@ -101,6 +104,13 @@ def select(
             raise AmbiguousEntryPoint(problem)
         notes += (problem,)
     return Selection(chosen, _RUNS_HANDLER if runs_handler else DETECTION_VERSION, notes)
+
+
+def _has_web_member(code: Code, language: str | None) -> bool:
+    try:
+        return monorepos.with_only_web_member(code, language) is not code
+    except InvalidEvent:  # It has several.
+        return True
 
 
 def _is_rejected(code: Code, detected: DetectedHandler) -> bool:

@@ -5,7 +5,7 @@ import contextlib
 import posixpath
 import re
 from collections.abc import Iterator
-from fnmatch import translate
+from fnmatch import fnmatchcase
 from typing import Final
 
 from automation.source.archives import SUFFIXES
@@ -18,6 +18,7 @@ DURABLE_SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/dura
 
 _FUNCIGNORE: Final = ".funcignore"
 _MAX_PATTERN_CHARACTERS: Final = 2048
+_MAX_PATTERNS: Final = 100
 _ENV_FILE: Final = re.compile(r"\.env(?!.*\.(?:example|sample|template|dist)$)")
 
 
@@ -54,10 +55,10 @@ def _list_ignored(code: Code) -> list[str]:
         with contextlib.suppress(textfiles.UnreadableText):
             lines = textfiles.decode(code.head(_FUNCIGNORE), "")[:_MAX_PATTERN_CHARACTERS].splitlines()
     names, ignored = {path.partition("/")[0] for path in code}, set[str]()
-    for line in lines:
+    for line in lines[:_MAX_PATTERNS]:
         pattern = line.strip().removeprefix("!").removeprefix("**/").strip("/")
         if line.startswith("!"):
-            ignored -= set(filter(re.compile(translate(pattern.partition("/")[0])).match, ignored))
+            ignored -= {name for name in ignored if fnmatchcase(name, pattern.partition("/")[0])}
         else:
-            ignored |= set(filter(re.compile(translate(pattern.removesuffix("/**"))).match, names))
+            ignored |= {name for name in names if fnmatchcase(name, pattern.removesuffix("/**"))}
     return sorted(ignored)

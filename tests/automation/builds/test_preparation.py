@@ -383,7 +383,7 @@ def test_entry_point_of_earlier_release_stays_until_handler_is_reset(world, monk
     application = {"app.py": b"app = Flask(__name__)\n"}
     wrapped = application | {"wsgi.py": b"from app import app\napplication = guarded(app)\n"}
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("automation.builds.preparation.DETECTION_VERSION", None)
+        earlier_release.setattr("automation.source.handler_selection.DETECTION_VERSION", None)
         deploy(application)
     for change in (b"1", b"2"):
         assert "it serves app.app, as in earlier revisions" in deploy(wrapped | {"a.txt": change})

@@ -98,6 +98,10 @@ def test_all_stacks_agree(files, entry):
     (HELPER | {"a.py": PY, "b.py": PY}, "for a.py, set `handler: a.handler`; for b.py"),
     ({"main.py": PY, "index.js": JS}, "are in different languages"),
     ({"package.json": '{"main": "lib/a.js",}', "lib/a.js": JS}, "package.json is not valid JSON: … line 1"),
+    (
+        {"a.py": PARSE, "b.py": "", "site/app.py": "app = Flask(1)", "site/requirements.txt": ""},
+        "site/app.py",
+    ),
     ({"handler.py.txt": PY, "README.md": ""}, "files found: README.md, handler.py.txt"),
 )
 def test_rejection_names_what_was_found(files, problem):
