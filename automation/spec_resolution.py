@@ -71,7 +71,7 @@ def _check_missing_manifest(
         raise promotion.rejection(
             event,
             f"its code has no function.yaml, so these settings would be lost: {lost}; send them in spec, or "
-            "promote the folder with `kn-lambda deploy --from-stage STAGE`",
+            "promote the folder with the CLI's --from-stage",
         )
     # If no setting has come from a file, the sender only removes its own.
     if deps.settings.has_defaults("v0.5") and before.from_file != (setting_layers.FILE,):
