@@ -66,6 +66,7 @@ RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "KNATIVE_LAMBDA_TRIAL",
     "PORT",
     RETRY_ERRORS,
+    SECRET_NAMES,
 }
 """Names that a specification cannot set, including those of Knative, invocation history and replay tests."""
 

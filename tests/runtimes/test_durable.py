@@ -284,3 +284,21 @@ def test_failed_run_is_an_error_in_the_metrics_and_the_span(run, service):
     assert [samples[f"invocations_total status={status}"] for status in ("success", "error")] == [1, 1]
     messages = [span.status.message for span in collector.spans.values() if span.name == "receive_cloudevent"]
     assert sorted(messages) == ["", "KeyError: amount"]
+
+
+@only(*BOTH)
+def test_error_of_a_failed_run_has_no_secret(run, language, service):
+    output = json.dumps(
+        {"Status": "FAILED", "Error": {"ErrorMessage": "12345678", "StackTrace": ["12345678"]}}
+    )
+    code = {
+        "python": {"parser.py": f"def handler(event, context): return {output}"},
+        "nodejs": {"parser.js": f"exports.handler = async () => ({output});"},
+    }
+    service.status, service.asked = 200, []
+    function = run(code[language], KEY="12345678", KNATIVE_LAMBDA_SECRETS="KEY", **service.env)
+
+    assert call_for_run(function).result["Error"] == {
+        "ErrorMessage": "[redacted]",
+        "StackTrace": ["[redacted]"],
+    }

@@ -131,11 +131,17 @@ def test_mistake_starts_nothing(start, arguments, status, message):
     assert (process.returncode, output, message in errors, "starting" in errors) == (status, "", True, False)
 
 
-@pytest.mark.parametrize(
-    "folder", [pytest.param(".", id="python"), pytest.param("typescript", marks=pytest.mark.downloads)]
-)
-def test_customers_example_is_one_command(folder):
-    (transcript,) = blocks((ROOT / "examples/customers" / folder / "README.md").read_text(), "console")
+def check_transcript(folder):
+    (transcript,) = blocks((ROOT / folder / "README.md").read_text(), "console")
     command, *expected = transcript.splitlines()
 
     assert subprocess.check_output(command.split()[1:], cwd=ROOT, text=True).splitlines() == expected
+
+
+def test_customers_example_is_one_command():
+    check_transcript("examples/customers")
+
+
+@pytest.mark.downloads
+def test_typescript_backend_compiles_and_runs():
+    check_transcript("examples/customers/typescript")

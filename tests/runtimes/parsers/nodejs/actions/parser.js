@@ -33,7 +33,7 @@ const actions = {
   retryable: () => raise({ retryable: true }),
   permanent: () => raise({ code: 'ECONNRESET', retryable: false }),
   exit: () => process.exit(3),
-  not_json: () => ({ value: 10n }),
+  not_json: () => ({ value: NaN }),
   nothing: () => undefined,
   repeat: (event) => event.text.repeat(event.times),
   log(event, context) {
