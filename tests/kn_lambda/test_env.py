@@ -84,7 +84,12 @@ class Environment:
         action = next(iter(self.needs[name]), "none")
         if action == "wait":
             self.needs[name].pop(0)
-        known = {"third_party_id": "acme", "parser_id": name, "action": action, "why": f"{action} it is"}
+        known = {
+            "third_party_id": "acme",
+            "parser_id": name,
+            "action": action,
+            "why": "" if action == "none" else f"{action} it is",
+        }
         known |= {"revision": None, "build_seconds": None, "has_image": True, "objects": [], "secrets": []}
         return known | self.more.get(name, {})
 

@@ -244,6 +244,8 @@ class Checker:
 
     def _run_suspend(self, command):
         self.model.environment.is_suspended = command.name == "suspend"
+        for function in self.model.functions.values():
+            function.resumed_at = len(function.history) if command.name == "unsuspend" else 0
         self._update_tenant()
 
     _run_resume, _run_unsuspend = _run_pause, _run_suspend

@@ -160,6 +160,8 @@ class Function:
         self._build, self.is_building = None, False
         """The build in progress, or the last one if a retry can complete it."""
         self.testing = self.blocked = None
+        self.resumed_at = 0
+        """The number of the newest revision at the tenant's resumption, until the function has started."""
 
     # What a user can observe
 
@@ -185,6 +187,8 @@ class Function:
     def traffic_limits(self):
         """rollouts.md: only these pods may gain traffic, and only up to these percentages."""
         limits = [(self.stable, 100), (self.newest, (*self.steps, 100)[0])]
+        if self.resumed_at:  # tenants.md: no stable revision runs yet, and only the internal address is open.
+            limits[:0] = [(replaced, 100) for replaced in self.history[self.resumed_at - 1 : -1]]
         return [(revision.spec.pod, percent) for revision, percent in limits if revision]
 
     @property
@@ -386,6 +390,7 @@ class Function:
                 self._route()
             elif self.stable:
                 self._abort(self.stable)
+        self.resumed_at = 0
 
     def invoke(self):
         """rollouts.md: a revision whose invocations fail is rolled back during its canary and its watch."""

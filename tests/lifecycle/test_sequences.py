@@ -164,6 +164,7 @@ SEQUENCES = {
     "nothing starts a suspended tenant's code": (
         "deploy v1 file:http=token; pause; suspend; rotate; placement; deploy v2; unsuspend; resume",
         "deploy v1; deploy v2 --try --no-wait; suspend; unsuspend",
+        "deploy v1; deploy v2 --no-wait; suspend; unsuspend --no-wait; configure --B=crash",
     ),
     "a failed build needs no approval": ("deploy v1; gate changes; deploy broken; approve",),
 }

@@ -21,7 +21,7 @@ FUNCTION = FunctionId("acme", "f")
 
 
 def build_record(deployment="deployment", rollout=None, is_unfinished=False):
-    state = SimpleNamespace(deployment=deployment, rollout=rollout)
+    state = SimpleNamespace(deployment=deployment, rollout=rollout, shutdown=None)
     return Record("stack", "1", state, snapshot=Snapshot(is_unfinished=is_unfinished))
 
 
