@@ -222,7 +222,7 @@ class Automation:
         self._statistics = close_first(InvocationStatistics(deps.calls, system) if deps.calls else None)
 
         # Invocations.
-        self.process_exits = ProcessExits(deps.pod_logs.pods, system)
+        self.process_exits = ProcessExits(deps.poll_pods, system)
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
         )

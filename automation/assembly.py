@@ -175,6 +175,7 @@ def connect(
         services=resources.add(services),
         pod_logs=pods,
         pod_identity=pod_identity,
+        pod_poller=pods.poll_pods,
         pod_lifetimes=pods.lifetimes,
         jobs=resources.add(KubernetesJobRuns(settings)),
         task_cursor=lambda task: resources.add(KubernetesTaskCursor(settings, task)),
@@ -392,7 +393,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     )
     index_repair = IndexRepair(deps.objects, deps.runs, clock, deps.renewals.is_rolling_update)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
-    restarts = ContainerRestarts(deps.pod_logs.pods, deps.services.set_image, deps.system.now)
+    restarts = ContainerRestarts(deps.poll_pods, deps.services.set_image, deps.system.now)
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
         PeriodicTask(
@@ -408,7 +409,11 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
         PeriodicTask("container restarts", restarts.run_once, RESTART_CHECK_SECONDS),
-        PeriodicTask("logs of restarts", automation.collector.read_restarted, RESTART_CHECK_SECONDS),
+        PeriodicTask(
+            "logs of restarts",
+            lambda should_stop: automation.collector.read_restarted(deps.poll_pods(None), should_stop),
+            RESTART_CHECK_SECONDS,
+        ),
         PeriodicTask("capacity", deps.capacity.run_once, CAPACITY_SECONDS),
         PeriodicTask(LOGS, automation.collector.run_once, log_seconds),
         PeriodicTask(

@@ -5,7 +5,7 @@ as `app` and `policies`, use it. Other modules and all endpoints take what they 
 """
 
 import datetime
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Protocol
@@ -48,6 +48,7 @@ from automation.ports import (
     BuildObserver,
     DeploymentEngine,
     ImageRegistry,
+    Json,
     LiveLogs,
     ObjectStore,
     SourceStore,
@@ -147,6 +148,8 @@ class Dependencies:
     """None means that nothing expires."""
     volume: StorageVolume = field(default_factory=StorageVolume)
     workloads: Workloads | None = None
+    pod_poller: Callable[[FunctionId | None], Sequence[Json]] | None = None
+    """Replaces `pod_logs.pods` in tasks that run every few seconds."""
     pod_lifetimes: Callable[[], PodLifetimes] | None = None
     """Starts the pod watch and returns what it has seen. None means that usage is not metered."""
     pod_identity: type[PodIdentity] = PodIdentity
@@ -216,7 +219,8 @@ class Dependencies:
             sends_to_broker=settings.switching_to != AMQP,
         )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
-        self.capacity = CapacityMonitor(self.pod_logs.pods, self.services.list_rejected_revisions)
+        self.poll_pods = self.pod_poller or self.pod_logs.pods
+        self.capacity = CapacityMonitor(self.poll_pods, self.services.list_rejected_revisions)
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)

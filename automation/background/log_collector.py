@@ -127,13 +127,13 @@ class FunctionLogCollector:
             self._note_abandoned(existing, own, shares)
             return len(own)
 
-    def read_restarted(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Read the pods whose container has restarted, and return their number. Raises DependencyUnavailable.
+    def read_restarted(self, pods: Iterable[Json], should_stop: Callable[[], bool] = lambda: False) -> int:
+        """Read the pods whose container has restarted, and return their number.
 
         Kubernetes retains only the last exited container's log, and the next exit may precede the next poll.
         """
         with self._lock:
-            existing = self._list_pods() if self._pods else {}
+            existing = {pod["metadata"]["name"]: pod for pod in pods}
             restarted = [
                 buffer
                 for name, buffer in self._pods.items()

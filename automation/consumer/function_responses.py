@@ -30,11 +30,11 @@ _MAX_PLAIN_RESULT_BYTES: Final = 64 * 1024
 
 async def await_restart(send: Callable[[], Awaitable[HttpResponse]]) -> HttpResponse:
     """Repeat a request while its instance restarts, so that another event's crash uses up no attempt."""
-    for _ in range(round(MAX_RESTART_SECONDS / RESEND_SECONDS)):
-        response = await send()
-        if not is_restarting(response.status, response.body):
-            break
+    now = asyncio.get_running_loop().time
+    deadline, response = now() + MAX_RESTART_SECONDS, await send()
+    while is_restarting(response.status, response.body) and now() < deadline:
         await asyncio.sleep(RESEND_SECONDS)
+        response = await send()
     return response
 
 

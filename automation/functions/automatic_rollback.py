@@ -36,22 +36,29 @@ def rollback_reason(rollout: Rollout, observation: RolloutObserved, now: datetim
         return rate_failure
     if observation.ready:
         return ""
-    # Once the pod is gone, Knative has only the end of its log, or nothing.
-    is_explained = observation.is_diagnosed or observation.cut_off or observation.unprotected
-    if rollout.failure and not is_explained:
-        return rollout.failure
     # If two revisions fail in a row, the condition is older than the second revision.
     if observation.failed_since is not None and (
         observation.final or now - max(observation.failed_since, rollout.began_at) >= FAILURE_GRACE
     ):
         return (observation.message or "Knative reports that the revision failed")[:_MAX_MESSAGE_CHARACTERS]
-    is_late = now - rollout.began_at >= datetime.timedelta(seconds=policy.ready_within_seconds)
-    if rollout.step_at is None and is_late:
+    if is_overdue(rollout, now):
         detail = f": {observation.message}" if observation.message else ""
         return f"the revision was not ready within {policy.ready_within_seconds} s{detail}"[
             :_MAX_MESSAGE_CHARACTERS
         ]
     return ""
+
+
+def is_overdue(rollout: Rollout, now: datetime.datetime) -> bool:
+    """Return whether a revision has missed the deadline for becoming ready."""
+    limit = datetime.timedelta(seconds=rollout.policy.ready_within_seconds)
+    return rollout.step_at is None and now - rollout.began_at >= limit
+
+
+def keep_diagnosis(rollout: Rollout, reason: str, observation: RolloutObserved) -> str:
+    """Return the failure to record. Once the pod is gone, Knative has only the end of its log, or nothing."""
+    is_explained = observation.is_diagnosed or observation.cut_off or observation.unprotected
+    return reason if is_explained or observation.ready else rollout.failure or reason
 
 
 def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:

@@ -188,6 +188,8 @@ class RolloutObserved:
     cut_off: bool = False
     """Whether it is not ready only because it is unreachable, which another revision would not fix."""
     blocked: BlockedRoute | None = None
+    lacks_capacity: bool = False
+    """Whether the revision, or the one that blocks the Route, only waits for capacity."""
     unprotected: bool = False
     """Whether it has failed the probe of its public address."""
     message: str = ""

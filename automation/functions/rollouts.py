@@ -18,7 +18,13 @@ from automation.events.model import (
 )
 from automation.functions import access, replay_tests, replies, revisions
 from automation.functions.authors import with_author
-from automation.functions.automatic_rollback import limit_of, rollback_reason, watched_until
+from automation.functions.automatic_rollback import (
+    is_overdue,
+    keep_diagnosis,
+    limit_of,
+    rollback_reason,
+    watched_until,
+)
 from automation.functions.commands import ApplyStack
 from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import Decision
@@ -27,6 +33,7 @@ from automation.functions.state import (
     FunctionState,
     ReplayTest,
     Rollout,
+    Shutdown,
     Watch,
 )
 from automation.functions.transition import Transition
@@ -43,6 +50,9 @@ _NO_CANARY_NOTE: Final = (
 
 _UNTESTED_UPGRADE: Final = RolloutPolicy(steps=(10, 50), pause_seconds=60, failures=FailureLimit(percent=10))
 """The canary of an upgrade without a replay test, unless the function or the environment configures one."""
+
+_RESUME_RETRY: Final = datetime.timedelta(minutes=9)
+"""Knative gives up on a new revision after ten minutes, and a resumed function has no other."""
 
 TYPICAL_START_TIME: Final = datetime.timedelta(seconds=5)
 """How long revisions usually take to become ready."""
@@ -371,10 +381,16 @@ def observe(transition: Transition) -> Decision:
         return Decision(state, ())
     if state.is_stopped or (rollout is not None and observation.at and observation.at < rollout.began_at):
         return Decision(state, ())  # the observation is of a Service that no longer exists
+    if state.shutdown and rollout and observation.lacks_capacity:
+        if transition.now - rollout.began_at < _RESUME_RETRY:
+            return Decision(state, ())
+        retry = ApplyStack(message=f"stopped, and will be resumed again: {observation.message}")
+        return Decision(replace(state, shutdown=Shutdown()), (retry,))
     if state.recreated:
         return _observe_recreation(state, observation, transition.now)
     if (
         observation.blocked
+        and not (observation.lacks_capacity and _awaits_capacity(state, observation.blocked, transition.now))
         and (unblocked := _unblock_route(state, observation.blocked, transition.now)) != state
     ):
         message = f"{observation.blocked.failed_revision} failed and was removed from the Route"
@@ -432,6 +448,13 @@ def _record_earlier_revision(state: FunctionState, observation: RolloutObserved)
         for earlier in state.previous
     )
     return replace(state, previous=previous)
+
+
+def _awaits_capacity(state: FunctionState, blocked: BlockedRoute, now: datetime.datetime) -> bool:
+    """Whether a canary or durable runs need the revision. At the deadline, the one that fits takes over."""
+    rollout = state.rollout
+    has_runs = any(each.is_tagged and each.revision == blocked.failed_revision for each in state.previous)
+    return rollout is None or (bool(has_runs or rollout.canary_steps) and not is_overdue(rollout, now))
 
 
 def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.datetime) -> FunctionState:
@@ -521,7 +544,7 @@ def _observe_stable_restart(
             # A new canary may be the fix, so it shares the traffic with the instances that still serve.
             waiting = replace(rollout, percent=0, steps=rollout.canary_steps, began_at=now, failure="")
             return replace(state, rollout=replace(waiting, stable_revision=stable.revision))
-        return replace(state, rollout=replace(rollout, failure=failure))
+        return replace(state, rollout=replace(rollout, failure=keep_diagnosis(rollout, failure, observation)))
     resumed = replace(
         rollout, stable_revision=observation.revision, is_stable_outdated=False, began_at=now, failure=""
     )
@@ -607,7 +630,8 @@ def _roll_back(
     assert deployment is not None
     if target is None or observation.cut_off:
         stable = rollout.stable_revision or observation.revision
-        return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
+        failure = keep_diagnosis(rollout, reason, observation)
+        return replace(state, rollout=replace(rollout, failure=failure, stable_revision=stable))
     restored = replace(target, restored=state.original_number(target), reason="")
     # The stable revision has the traffic until the restored one is ready. If it has lost all traffic, it gets
     # that back only if it is the target, and is up to date.

@@ -135,7 +135,9 @@ class _Policies:
             return after
         if deps.tenants.must_stop(function):
             after = suspensions.stop(before, after)
-        elif after.is_stopped:
+        elif after.is_stopped and not (
+            before.shutdown and before.shutdown.is_resuming
+        ):  # Else it stops first.
             awaited = deps.open_runs.revisions(function) if after.may_have_runs else ()
             after = suspensions.resume(after, awaited, now, deps.settings.rollout)
         return suspensions.set_suspended(after, now, suspended=deps.tenants.is_suspended(function))

@@ -160,10 +160,10 @@ class RolloutObserver:
         return _with_pod_status(observation, self.services.pods(created)) if created else observation
 
     def _excuse_shortage(self, service: Json, observation: RolloutObserved, name: str) -> RolloutObserved:
-        """Wait for an older revision that only lacks capacity. A canary or a durable run still needs it."""
+        """Note if the older revision that blocks the Route only lacks capacity."""
         for revision in self.services.list_revisions(FunctionId.from_labels(service)):
             if revision["metadata"]["name"] == name and (shortage := read_revision_shortage(revision)):
-                return replace(observation, blocked=None, message=shortage.message)
+                return replace(observation, lacks_capacity=True, message=shortage.message)
         return observation
 
     def _verify_reachable(self, service: Json, observation: RolloutObserved) -> RolloutObserved:
@@ -411,6 +411,6 @@ def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> Roll
             observation, failed_since=first.since, final=first.is_final, message=first.why, is_diagnosed=True
         )
     if shortage := find_shortage(pods, observation.message):
-        return replace(observation, failed_since=None, message=shortage.message)
+        return replace(observation, failed_since=None, lacks_capacity=True, message=shortage.message)
     starting = any("deletionTimestamp" not in pod.get("metadata", {}) for pod in pods)
     return replace(observation, failed_since=None, message="") if starting else observation

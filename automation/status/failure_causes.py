@@ -6,8 +6,9 @@ Such an outcome is derived from a dead letter, which has only the status of a pr
 import asyncio
 import contextlib
 import datetime
+from collections import Counter
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from automation.dead_letters.causes import INTERRUPTED, describe_status
@@ -22,6 +23,8 @@ from kn_common.system import System
 
 _EXIT_WINDOW: Final = datetime.timedelta(seconds=8)
 """How far an exit may be from its outcome. The kubelet reports an eviction once all containers have ended."""
+_MAX_WAITING: Final = 10
+"""Outcomes that may wait for an exit at a time. They hold slots that all tenants share."""
 _UNANSWERED: Final = (describe_status(503), describe_status(504))
 
 
@@ -34,6 +37,8 @@ class FailureCauses:
     get_state: Callable[[FunctionId], Awaitable[FunctionState]]
     record: Callable[[Entry], Awaitable[None]]
     system: System
+    _waiting: Counter[str] = field(default_factory=Counter, init=False)
+    """The waiting outcomes, by tenant."""
 
     async def explain(self, notice: Notice, outcome: Outcome) -> Outcome:
         """Return an outcome with the reason for a crash or a missing response. Record a crash as a run."""
@@ -57,7 +62,7 @@ class FailureCauses:
     async def _explain_crash(self, state: FunctionState, notice: Notice, outcome: Outcome) -> str:
         now = self.system.now()
         failed_at = min(notice.meta.time or now, now)
-        if (process_exit := await self._await_exit(state.function.name, failed_at)) is None:
+        if (process_exit := await self._await_exit(state.function, failed_at)) is None:
             return INTERRUPTED
         # A wrapper reports a crash only if the same pod gets the event again.
         if outcome.event_source:
@@ -77,12 +82,18 @@ class FailureCauses:
             await self.record(entry)
         return process_exit.interruption
 
-    async def _await_exit(self, name: str, failed_at: datetime.datetime) -> ProcessExit | None:
+    async def _await_exit(self, function: FunctionId, failed_at: datetime.datetime) -> ProcessExit | None:
         """The wait is relative to the failure, so outcomes that were queued do not wait again."""
         while True:
-            process_exit = self.process_exits.last_before(name, failed_at + _EXIT_WINDOW)
+            process_exit = self.process_exits.last_before(function.name, failed_at + _EXIT_WINDOW)
             if process_exit and process_exit.at >= failed_at - _EXIT_WINDOW:
                 return process_exit
-            if self.system.now() >= failed_at + _EXIT_WINDOW:
+            # A tenant's first outcome may always wait, so that another tenant cannot keep it from that.
+            is_crowded = self._waiting[function.owner] and self._waiting.total() >= _MAX_WAITING
+            if is_crowded or self.system.now() >= failed_at + _EXIT_WINDOW:
                 return None
-            await asyncio.sleep(PROCESS_EXIT_POLL_SECONDS)
+            self._waiting[function.owner] += 1
+            try:
+                await asyncio.sleep(PROCESS_EXIT_POLL_SECONDS)
+            finally:
+                self._waiting[function.owner] -= 1

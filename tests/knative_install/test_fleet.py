@@ -11,7 +11,6 @@ from components.manifests.containers import parse_millicores
 from kn_lambda import ClientError, Pending, Unavailable
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.fleet import SECONDS, Fleet
-from tests.node import servers
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.knative
@@ -95,11 +94,14 @@ def test_event_reaches_three_times_as_many_functions_as_fit(fleet, tenant):
     names = [deploy(fleet, tenant, f"parser{number}", timeoutSeconds=1) for number in range(6)]
     eventually(lambda: not fleet.list_instances(""), SECONDS)
 
-    with servers.applied(fleet.server, [define_placeholder(fleet, instances=2)]):
+    fleet.server.call("/api/v1/namespaces/default/pods", define_placeholder(fleet, instances=2))
+    try:
         event = publish(fleet, tenant)
         eventually(fleet.read_conditions, 60, until=lambda found: "4 functions" in found.get(WAITING, ""))
         assert sum("Insufficient cpu" in fleet.read_conditions(name).get(WAITING, "") for name in names) == 4
         outcomes = fleet.await_outcomes(event, len(names), 2 * SECONDS)
+    finally:
+        fleet.server.delete("/api/v1/namespaces/default/pods/full?gracePeriodSeconds=0")
 
     assert sorted(f"{tenant}/{each['function']}" for each in outcomes if each["succeeded"]) == names
     eventually(

@@ -61,6 +61,24 @@ async def test_events_are_held_until_the_start_has_ended(result, world):
     assert ON not in world.cluster.the("ConfigMap")["metadata"]["labels"]
 
 
+async def test_resumption_on_a_full_cluster_starts_again_before_knative_gives_up(world):
+    await world.create("acme/app", on=["block.mined"])
+    await set_suspended(world, True)
+    await world.deliver("held")
+    await set_suspended(world, False)
+    waiting = RolloutObserved(number=1, ready=False, lacks_capacity=True)
+
+    assert not world.automation.process_observation(world.function, waiting)
+    world.clock.forward(seconds=600)
+    world.automation.process_observation(world.function, waiting)
+    assert "Service" not in list_kinds(world)
+    await world.settle()
+    assert ("Service" in list_kinds(world), world.starts.sent) == (True, [])
+    world.ready()
+    await world.settle()
+    assert [event["id"] for event in world.starts.sent] == ["held"]
+
+
 async def test_waiting_run_continues_on_its_own_revision(world):
     handler, called = await deploy_refunds(world), []
     world.ready()

@@ -9,11 +9,12 @@ from automation.adapters.kubernetes.client import (
     ignore_missing_log,
     translate_errors,
 )
-from automation.adapters.kubernetes.pod_watch import SELECTOR, Pod, PodWatch, address_of, trim
+from automation.adapters.kubernetes.pod_watch import SELECTOR, WATCH_SECONDS, Pod, PodWatch, address_of, trim
 from automation.events.model import FunctionId
 from automation.metering.lifetimes import PodLifetimes
 from automation.settings import AutomationSettings
 from components.manifests.function import CONTAINER
+from kn_common.expiring_cache import ExpiringCache
 
 
 class KubernetesFunctionLogs(NamespaceClient):
@@ -24,6 +25,7 @@ class KubernetesFunctionLogs(NamespaceClient):
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
         self._watch = PodWatch(self._client, self._pods)
+        self._listed = ExpiringCache[None, list[Pod]](WATCH_SECONDS)
 
     def pods(self, function: FunctionId | None, address: str = "") -> list[Pod]:
         if address:
@@ -35,6 +37,11 @@ class KubernetesFunctionLogs(NamespaceClient):
             if pods is None
             else pods
         )
+
+    def poll_pods(self, function: FunctionId | None) -> list[Pod]:
+        """Like `pods`, for frequent tasks. While the watch is interrupted, they share a list of all pods."""
+        pods = self.pods(function) if function else self._watch.find_pods(None)
+        return self._listed.get_or_load(None, lambda: self._request(SELECTOR)) if pods is None else pods
 
     def lifetimes(self) -> PodLifetimes:
         return self._watch.lifetimes()

@@ -222,9 +222,9 @@ def test_restarted_container_is_read_before_the_next_poll(world):
     world.write("a", 1, "one")
     world.collector.run_once()
     world.write("a", 2, "last words")
-    assert world.collector.read_restarted() == 0
+    assert world.collector.read_restarted(world.pods(None)) == 0
     world.restart("a")
-    assert [world.collector.read_restarted() for _ in range(2)] == [1, 0]
+    assert [world.collector.read_restarted(world.pods(None)) for _ in range(2)] == [1, 0]
     assert world.lines() == ["one", "last words"]
 
 

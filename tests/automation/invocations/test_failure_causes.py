@@ -81,6 +81,12 @@ async def test_earlier_exit_is_not_blamed():
     assert time.monotonic() - started_at < 10
 
 
+async def test_few_outcomes_wait_for_an_exit_that_never_comes():
+    cluster = Cluster()
+    _, waiting = await asyncio.wait([asyncio.create_task(cluster.fail(502)) for _ in range(50)], timeout=2)
+    assert len(await asyncio.gather(*waiting)) == 10
+
+
 async def test_other_tenant_learns_and_records_nothing():
     cluster = Cluster()
     cluster.report_exit()

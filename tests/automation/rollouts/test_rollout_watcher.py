@@ -481,14 +481,15 @@ def test_rollout_waits_for_a_full_quota_until_its_deadline(knative):
 
 
 @cases("FailedCreate", "Unschedulable")
-def test_stable_revision_without_capacity_does_not_promote_the_canary(reason, knative):
+def test_canary_waits_until_its_deadline_for_a_stable_revision_without_capacity(reason, knative):
     knative.run("old", "new", rollout=CANARY)
     report_conditions(knative, Ready="", RoutesReady='Revision "fn-1" failed to become ready.')
     knative.list_revisions = lambda function: [define_revision(reason)]
 
     knative.round(after=100)
-
     assert knative.traffic == SHARED
+    knative.round(after=600)
+    assert (knative.tag, knative.traffic) == ("new", [])
 
 
 def test_diagnosis_outlives_its_pod(knative):
@@ -503,8 +504,7 @@ def test_diagnosis_outlives_its_pod(knative):
         )
 
 
-async def test_route_retains_the_stable_revision_while_errors_are_watched(make_world):
-    knative = Knative(make_world(defaults="v0.5"))
+def test_route_retains_the_stable_revision_while_errors_are_watched(knative):
     knative.run("old", "new", failures=FailureLimit(percent=10, watch_seconds=60))
     knative.round()
     assert {"revisionName": "fn-1", "tag": "r1"} in knative.world.cluster.the("Service")["spec"]["traffic"]
