@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, INPUT_FORMATS, Layers
+from automation.events.function_spec.aliases import to_documented_name
 from automation.events.function_spec.layers import SETTING_PATHS
 from automation.events.model import FunctionDeploy, FunctionId
 from automation.functions.spec import Spec
@@ -86,11 +87,13 @@ def _apply_archived_file(spec: Spec, event: FunctionDeploy) -> AppliedSettings:
     if event.manifest_settings is None:
         return AppliedSettings(spec, runtime=event.runtime)
     owned = _setting_names(spec).intersection(spec.from_file)
-    removed = owned - _setting_names(_to_spec(event)) - _NEVER_REMOVED
+    omitted, sections = owned - _setting_names(_to_spec(event)) - _NEVER_REMOVED, event.manifest_sections
+    # A file that cannot set a section must not remove what a trusted file has put there.
+    removed = frozenset(name for name in omitted if sections is None or _find_section(name, spec) in sections)
     spec = replace(
         spec,
         configuration=spec.configuration.with_settings_from(EMPTY_CONFIGURATION, removed),
-        from_file=(FILE, *sorted(event.manifest_settings)),
+        from_file=(FILE, *sorted(event.manifest_settings | (omitted - removed))),
     )
     return AppliedSettings(spec, removed, runtime=event.runtime)
 
@@ -173,6 +176,13 @@ def _path(name: str, spec: Spec) -> str:
     if name == HANDLER and protocols.parse_setting(spec.handler or "")[0]:
         return "runtime.protocol"
     return name if name.startswith(ENV_PREFIX) else SETTING_PATHS[name]
+
+
+def _find_section(name: str, spec: Spec) -> str:
+    """Return the section of function.yaml that a file needs in order to set a setting."""
+    if name.startswith(ENV_PREFIX) and not isinstance(_value(spec, name), str):
+        return "secrets"
+    return to_documented_name(_path(name, spec).partition(".")[0])
 
 
 def _override_note(name: str, spec: Spec, function: FunctionId) -> str:

@@ -20,11 +20,11 @@ class Tools(Backend):
         data = {"spec": settings | {"source": source}, "layers": {"file": settings}}
         return await self.apply("service.update", data, name)
 
-    async def backend(self, settings, name=NAME, command="function.deploy", **spec):
+    async def backend(self, settings, name=NAME, command="function.deploy", sections=True, **spec):
         files = {} if settings is None else {"function.yaml": json.dumps({"spec": settings})}
         source = await self.upload({"handler.py": handler(1)} | files, name)
         return await self.apply(
-            command, {"spec": spec | {"source": source | {"useFunctionYaml": True}}}, name
+            command, {"spec": spec | {"source": source | {"useFunctionYaml": sections}}}, name
         )
 
     async def apply(self, command, data, name):
@@ -53,6 +53,14 @@ async def test_cli_removes_the_files_settings_but_not_the_backends(world):
 async def test_backend_removes_the_settings_that_left_the_file(world, command):
     await world.cli(FULL)
     await world.backend(PRIVATE, command=command)
+    assert world.setting_names == {"on"}
+
+
+async def test_file_removes_nothing_outside_its_sections(world):
+    await world.cli(FULL | {"scaling": {"maxReplicas": 3}})
+    await world.backend({}, command="service.update", sections=["env", "timeoutSeconds"])
+    assert world.setting_names == {"on", "max_scale"}
+    await world.cli(PRIVATE)
     assert world.setting_names == {"on"}
 
 
