@@ -23,7 +23,7 @@ from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.source import languages, project_roots
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.ignored_files import without_ignored, without_installed
-from automation.source.limits import SourceLimits, invalid_source_error, list_paths
+from automation.source.limits import SourceLimits, invalid_source_error, list_paths, path_problems
 
 SUFFIXES: Final = (".zip", ".tar", ".tar.gz", ".tgz")
 
@@ -207,9 +207,11 @@ def _copy_linked_folders(
     for path, member in code.members.items():
         link, copies = entries[member.place].link, {}
         if link and link.startswith(top_folder):
+            _raise_problems(path_problems(path))  # Each copy repeats the link's name.
             folder = link.removeprefix(top_folder)
             start, end = (bisect.bisect_left(paths, folder + character) for character in "/0")  # 0 follows /.
             copies = {path + each.removeprefix(folder): each for each in paths[start:end]}
+        _raise_problems([problem for copy in copies for problem in path_problems(copy)])
         sources |= copies or {path: path}
         if len(sources) > len(code) + limits.files:
             raise InvalidEvent(
@@ -222,6 +224,11 @@ def _open_zip(file: IO[bytes], limits: SourceLimits, files: contextlib.ExitStack
     _check_directory(file, limits)
     archive = files.enter_context(zipfile.ZipFile(file))
     listed = {name: info for info in archive.infolist() if not (name := _zip_entry_path(info)).endswith("/")}
+    if sum(stat.S_ISLNK(info.external_attr >> 16) for info in listed.values()) > limits.max_listed_files:
+        raise InvalidEvent(
+            f"the zip file exceeds the limit of {limits.max_listed_files} links; leave out installed "
+            "packages, such as node_modules"
+        )
     entries = {path: _read_zip_entry(archive, path, info) for path, info in listed.items()}
     code = _archive_code(entries, lambda path: archive.open(listed[path]), limits, handler)
     if guessed := [

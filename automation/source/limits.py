@@ -88,7 +88,7 @@ def parent_folders(paths: Iterable[str]) -> set[str]:
 def problems(sizes: Mapping[str, int], limits: SourceLimits) -> list[str]:
     """Return the problems of a listing: invalid paths and exceeded limits."""
     return [
-        *(problem for path in sorted(sizes) for problem in _path_problems(path)),
+        *(problem for path in sorted(sizes) for problem in path_problems(path)),
         *(
             f"{display_path(path)} is both a file and a directory; remove one of them"
             for path in sorted(parent_folders(sizes) & sizes.keys())
@@ -118,7 +118,8 @@ def list_paths(paths: Sequence[str]) -> str:
     return listed + (f" and {len(paths) - _MAX_LISTED_PATHS} more" if paths[_MAX_LISTED_PATHS:] else "")
 
 
-def _path_problems(path: str) -> list[str]:
+def path_problems(path: str) -> list[str]:
+    """Return the reasons why a file cannot have this path."""
     if _UNSAFE.search(path):
         return [
             f"path {display_path(path)!r} is not allowed: use a UTF-8 path relative to the function's "
