@@ -27,6 +27,11 @@ from kn_common import textfiles
 _STEMS: Final = ("parser", "main", "handler", "index", "lambda_function")
 _MAX_FILES: Final = 200
 _MAX_BYTES: Final = 2 * CHUNK_BYTES
+_MAX_NESTED_FILES: Final = 10
+_MAX_NESTED_BYTES: Final = CHUNK_BYTES // _MAX_NESTED_FILES
+_NESTED_ENTRY: Final = re.compile(
+    r"(?!(?:tests?|examples?|docs)/)[a-z]\w*/(?:handler|index|lambda_function|main)\.(?:py|[cm]?[jt]s)"
+)
 _MAY_HAVE_HANDLER: Final = re.compile(
     r"\b(?:handler?|lambda_handler|lambdaHandler|main|parse|default|exports|(?:im|ex)port\s*\*)(?!\w)"
 )
@@ -74,6 +79,8 @@ def rank_candidates(code: Code, language: str | None, preferred: str = "") -> li
     paths = list_searched_files(code, language, preferred, main)
     reader = _Reader(_read_sources(code, paths), preferred)
     found = [each for path in paths if (each := reader.inspect(path, is_expected=path in (preferred, main)))]
+    if any(each.entry == preferred for each in found) and all(each.rank < Rank.HANDLER for each in found):
+        found += _find_nested_handlers(code, preferred)
     found = [
         replace(each, rank=Rank.HELPER) if any(_is_helper(each, other) for other in found) else each
         for each in found
@@ -83,6 +90,15 @@ def rank_candidates(code: Code, language: str | None, preferred: str = "") -> li
         if not any(_is_same_module(each.entry, other.entry, main) for other in distinct):
             distinct.append(each)
     return distinct
+
+
+def _find_nested_handlers(code: Code, helper: str) -> list[Candidate]:
+    """Return handlers such as app/handler.py that import a file. Others may belong to vendored packages."""
+    paths = [path for path in sorted(code) if _NESTED_ENTRY.fullmatch(path)]
+    small = [path for path in paths if code.members[path].size <= _MAX_NESTED_BYTES][:_MAX_NESTED_FILES]
+    reader = _Reader(_read_sources(code, small), helper)
+    found = (reader.inspect(path, is_expected=False) for path in small)
+    return [each for each in found if each and each.rank is Rank.HANDLER and helper in each.imports]
 
 
 def inspect_file(code: Code, path: str) -> Candidate | None:

@@ -35,6 +35,12 @@ def selected(files, **options):
     helper=(HELPER | {"handler.py": IMPORT + PY}, "handler.py", "parser.py"),
     any_name=(HELPER | {"app.py": PY}, "app.py", "parser.py"),
     source_folder=(HELPER | {"src/app.py": PY}, "src/app.py", "parser.py"),
+    subfolder=(HELPER | {"app/handler.py": IMPORT + PY}, "app/handler.py", "parser.py"),
+    script_in_subfolder=(
+        HELPER_JS | {"lib/index.js": f"require('../parser');{JS}"},
+        "lib/index.js",
+        "parser.js",
+    ),
     other_language=(HELPER | {"index.js": JS}, "index.js", "parser.py"),
     go=(HELPER | {"a.go": "package a\nfunc Handler(event any) {}"}, "a.go", "parser.py"),
     byte_order_mark=(HELPER | {"handler.py": f"\ufeff{PY}"}, "handler.py", "parser.py"),
@@ -80,6 +86,8 @@ def test_definition_overrules_name_only_with_new_defaults(files, by_definition, 
     signal_handler=(HELPER | {"stop.py": "def handler(signum, frame): ..."}, "parser.py"),
     own_helper=({"parser.py": f"import swaps\n{PARSE}", "swaps.py": "def handler(log): ..."}, "parser.py"),
     test=(HELPER | {"test_it.py": PY}, "parser.py"),
+    vendored=(HELPER | {"library/handler.py": PY}, "parser.py"),
+    example=(HELPER | {"examples/handler.py": IMPORT + PY}, "parser.py"),
     reexport=({"index.js": "module.exports = require('./app')", "app.js": JS}, "index.js"),
     built=(package("dist/bundle.js", "webpack") | {"src/app.ts": HANDLER_TS}, "dist/bundle.js"),
     built_into_top=(SOURCE | package("index.js", "esbuild --outfile=index.js"), "index.js"),
@@ -169,3 +177,12 @@ async def test_function_follows_its_handler_to_another_file(make_world):
     world.put((IMPORT + LAMBDA).encode(), "app.py")
     world.roll_out()
     assert world.recorded.deployment.handler == "app.lambda_handler"
+
+
+async def test_handler_in_a_subfolder_is_deployed_and_kept(make_world):
+    world = make_world(defaults="v0.5")
+    world.put(PARSE.encode())
+    for source in (IMPORT + PY, PY):
+        world.put(source.encode(), "app/handler.py")
+        world.roll_out()
+        assert world.recorded.deployment.handler == "app.handler.handler"
