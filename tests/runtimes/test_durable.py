@@ -302,3 +302,33 @@ def test_error_of_a_failed_run_has_no_secret(run, language, service):
         "ErrorMessage": "[redacted]",
         "StackTrace": ["[redacted]"],
     }
+
+
+FAILING_STEP = """
+from types import SimpleNamespace
+from aws_durable_execution_sdk_python import durable_execution
+from aws_durable_execution_sdk_python.config import StepConfig
+from aws_durable_execution_sdk_python.retries import RetryPresets
+
+updates = []
+
+def checkpoint(**request):
+    updates.extend(request["Updates"])
+    return {"CheckpointToken": "t", "NewExecutionState": {"Operations": []}}
+
+@durable_execution(boto3_client=SimpleNamespace(checkpoint_durable_execution=checkpoint))
+def handler(event, context):
+    try:
+        context.step(lambda _: {}[12345678], config=StepConfig(retry_strategy=RetryPresets.none()))
+    except Exception:
+        return updates[-1]["Error"]["ErrorMessage"]
+"""
+
+
+@only("python")
+def test_checkpoint_of_a_failed_step_has_no_secret(run, service):
+    service.status, service.asked = 200, []
+    function = run({"parser.py": FAILING_STEP}, KEY="12345678", KNATIVE_LAMBDA_SECRETS="KEY", **service.env)
+    state = {"Operations": [{"Id": "r-1", "Type": "EXECUTION", "Status": "STARTED"}]}
+
+    assert function.send({**RUN, "InitialExecutionState": state}).result["Result"] == '"[redacted]"'

@@ -5,7 +5,7 @@ from urllib.parse import quote_plus
 
 import pytest
 
-from tests.runtimes.conftest import by_language
+from tests.runtimes.conftest import by_language, only
 
 SECRETS = {
     "RPC_URL": "https://node.test/v2/hidden-key?chain=1",
@@ -32,9 +32,14 @@ exports.handler = (event) => {
 GO = """
 package parser
 
+import "log"
+
 func Handler(event map[string]string) (map[string]string, error) {
 	if event["error"] != "" {
 		panic(event["error"])
+	}
+	if event["log"] != "" {
+		log.Print(event["log"])
 	}
 	return event, nil
 }
@@ -89,3 +94,10 @@ def test_startup_failure_has_no_secret(launch, code):
 
     assert "[redacted]" in function.fatal_error()[1]
     assert "hidden" not in str(function.records())
+
+
+@only("go")
+def test_logger_of_fatal_errors_has_no_secret(function):
+    function.send({"log": f"dial {SECRETS['RPC_URL']}"})
+
+    assert function.wait_for_record(message="dial [redacted]")

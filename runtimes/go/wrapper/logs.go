@@ -99,9 +99,8 @@ func (l *logHandler) Enabled(_ context.Context, level slog.Level) bool { return 
 
 // Handle writes the record in one system call, so that lines and prints never mix.
 func (l *logHandler) Handle(ctx context.Context, record slog.Record) error {
-	if record.Level >= slog.LevelWarn {
-		record.Message = redactSecrets(record.Message)
-	}
+	// log.Fatal has the level info, and its message becomes the error of the interrupted invocations.
+	record.Message = redactSecrets(record.Message)
 	line := l.begin(make([]byte, 0, lineBytes), record.Time, record.Level, record.Message)
 	current, _ := ctx.Value(invocationKey{}).(*invocation)
 	elapsed := ""

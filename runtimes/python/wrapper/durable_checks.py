@@ -4,9 +4,11 @@ The handler is invoked as for a run, with an AWS SDK plugin that stops it before
 checkpoints are discarded. Code outside of steps runs, as in every invocation.
 """
 
+import dataclasses
 import functools
 import logging
 import os
+import sys
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
@@ -35,6 +37,7 @@ class DurableHandler(Handler):
 
     def __call__(self, data: Any, context: Context) -> Any:
         """Invoke the function, or return replay results. `unfit` explains why replays are impossible."""
+        _redact_step_errors()
         if CHECKS not in data:
             return self._run(data, context)
         context.is_replay_check = True
@@ -55,6 +58,24 @@ class DurableHandler(Handler):
         finally:
             reporter.end(output if isinstance(output, dict) else None)
         return output
+
+
+@functools.cache
+def _redact_step_errors() -> None:
+    """Make the SDK redact errors as it converts them, because it sends its checkpoints itself.
+
+    The handler gets the converted error too, so it sees the same text in a replay.
+    """
+    module = sys.modules.get("aws_durable_execution_sdk_python.lambda_service")
+    error_class: Any = getattr(module, "ErrorObject", None)
+    if not (convert := getattr(error_class, "from_exception", None)):
+        return
+
+    def convert_and_redact(exception: BaseException) -> Any:
+        error = convert(exception)
+        return dataclasses.replace(error, message=error.message and redact_secrets(error.message))
+
+    error_class.from_exception = staticmethod(convert_and_redact)
 
 
 def _redact_error(output: Any) -> Any:
