@@ -532,6 +532,8 @@ class Outcome:
     """The part of the result that the scheduler gets."""
     decoded_entries: JsonText | None = None
     """The entries of a body that is JSON in a string, or is itself an HTTP response."""
+    decoding_error: str = ""
+    """The limit that such a body exceeds, so that its entries are unknown."""
     status_code: int | None = None
     """The status of the result, or None if the handler has not returned one."""
 

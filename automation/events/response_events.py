@@ -20,6 +20,7 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         message = f"cannot deliver the handler's result: {body.reason}; return that part as a string"
         succeeded, body, error = False, None, error or {"message": message}
     has_encoded_entries = context_id and (returned is not result or isinstance(body, str))
+    decoded = decode_body(returned) if has_encoded_entries else None
     return Outcome(
         succeeded=succeeded,
         tenant=str(context.attributes.get(function_ids.TENANT_ATTRIBUTE) or ""),
@@ -33,7 +34,8 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         is_event_discarded=not succeeded and response.get("eventDiscarded") is True,
         context_id=context_id if isinstance(context_id, str) else "",
         entries=_read_entries(body) if context_id else EMPTY_LIST,
-        decoded_entries=_read_entries(decode_body(returned)) if has_encoded_entries else None,
+        decoded_entries=_read_entries(decoded) if has_encoded_entries else None,
+        decoding_error=decoded.reason if isinstance(decoded, UnreadableValue) else "",
         status_code=status if type(status := returned.get("statusCode")) is int else None,
     )
 

@@ -1,7 +1,8 @@
 """Reads the `result` of a response event, which has a handler's return value and its status code."""
 
 import base64
-import contextlib
+import binascii
+import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -15,7 +16,9 @@ MIN_ERROR_STATUS: Final = 400
 _RESPONSE_KEYS: Final = frozenset(
     ("statusCode", "body", "headers", "multiValueHeaders", "cookies", "isBase64Encoded")
 )
-"""The keys of an HTTP response, as in the runtime wrappers. An object with any other key is data."""
+"""The keys of an HTTP response, as in the runtime wrappers."""
+_REASON_KEYS: Final = frozenset(("error", "errors", "errorMessage", "message", "statusDescription"))
+"""The keys with which handlers explain a status. An object with any other key is data."""
 _STATUS: Final = re.compile("[0-9]{3}")
 
 
@@ -46,12 +49,13 @@ def _parse_members(members: Mapping[str, bytes]) -> dict[str, Any]:
 def unwrap_result(result: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the HTTP response that a handler has returned, or else the result itself.
 
-    The response of a durable run, or one whose status is a string, arrives as the body of a status 200.
+    A response arrives as the body of a status 200 if it is a durable run's, has a reason, or has its status
+    as a string.
     """
     body = result.get("body")
     if type(body) is not dict or "statusCode" not in body or result.get("statusCode") != 200:
         return result
-    is_response = body.keys() <= _RESPONSE_KEYS and _STATUS.fullmatch(str(body["statusCode"]))
+    is_response = body.keys() <= _RESPONSE_KEYS | _REASON_KEYS and _STATUS.fullmatch(str(body["statusCode"]))
     return {**body, "statusCode": int(body["statusCode"])} if is_response else result
 
 
@@ -62,9 +66,15 @@ def describe_error_status(status: object) -> str:
 
 
 def decode_body(result: Mapping[str, Any]) -> Any:
-    """Return a result's body. If that is a string with JSON, return its value."""
+    """Return a result's body. If that is a string with JSON, return its value or an UnreadableValue."""
     body = result.get("body")
-    if isinstance(body, str):
-        with contextlib.suppress(ValueError):
-            return untrusted_json.loads(base64.b64decode(body) if result.get("isBase64Encoded") else body)
-    return body
+    if not isinstance(body, str):
+        return body
+    try:
+        text = base64.b64decode(body.encode()) if result.get("isBase64Encoded") else body
+        return untrusted_json.loads(text)
+    except (binascii.Error, json.JSONDecodeError, UnicodeError):
+        return body
+    except ValueError as error:
+        # A long string of digits, such as call data, cannot contain entries.
+        return body if body[:1].isdigit() else UnreadableValue(str(error))

@@ -38,6 +38,7 @@ from automation.events.json_text import encode, to_unescaped_json_text
 from automation.events.model import CustomEvent, FunctionDeploy, FunctionId, Invocation, ResponseEvent
 from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
+from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.tenant_checks import translate_violations
 from automation.invocations import event_routes
 from automation.invocations.chains import CHAIN_ATTRIBUTES, MAX_HOPS, Chain, describe_long_chain
@@ -282,6 +283,12 @@ class CustomEventRouter:
         attributes = {**event.attributes, **trace.attributes()}
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
+        # Base64 expands data that was within the request's limit, and a later hop could not tell the sender.
+        if (size := len(event.payload or b"")) > MAX_EVENT_BYTES:
+            raise InvalidEvent(
+                f"the data is {size} bytes as JSON or base64, but at most {MAX_EVENT_BYTES} are allowed; "
+                "upload large data to a bucket and send its location"
+            )
         data = {"data_base64" if event.is_bytes else "data": event.payload}
         message = structured({**attributes, **data}, has_sender=not meta.is_from_broker)
         await self._publish(message)

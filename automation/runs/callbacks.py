@@ -153,9 +153,12 @@ class OutcomeCallbacks:
 
 
 def _apply_http_response(outcome: Outcome) -> Outcome:
-    """Return a success as a failure if it has an error status, and otherwise with its decoded entries."""
+    """Return a success with its decoded entries, or a failure for an error status or unreadable entries."""
     if error := describe_error_status(outcome.status_code):
         return replace(outcome, succeeded=False, error=error, entries=EMPTY_LIST)
+    if outcome.decoding_error:
+        error = f"cannot read the entries in the handler's result: {outcome.decoding_error}"
+        return replace(outcome, succeeded=False, error=f"{error}; encode that part of an entry as a string")
     return replace(outcome, entries=outcome.decoded_entries) if outcome.decoded_entries else outcome
 
 

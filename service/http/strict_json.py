@@ -36,6 +36,7 @@ def loads(text: bytes | str) -> Any:
     except ValueError:
         raise UnsupportedJson("a number has too many digits") from None
     if is_deeper_than(value, MAX_DEPTH):
+        del value  # The traceback would keep it in memory while the caller parses the text again.
         raise UnsupportedJson(_TOO_DEEP)
     return value
 

@@ -4,6 +4,7 @@ import asyncio
 import base64
 import datetime
 import json
+import tracemalloc
 from decimal import Decimal
 from types import MappingProxyType
 from uuid import UUID
@@ -21,6 +22,7 @@ from kn_lambda import Client, InvalidRequest, InvocationFailed
 from runtimes.python.wrapper.publishing import encode_event
 from runtimes.python.wrapper.replies import _wrap_result
 from runtimes.python.wrapper.results import to_json
+from service.http.event_data import parse_structured
 from tests.automation.fakes import Broker
 from tests.automation.outbox_harness import NEVER_OPEN
 from tests.automation.tables import cases
@@ -169,6 +171,8 @@ async def test_returned_error_status_is_a_failure_with_the_new_defaults(make, de
         ({"statusCode": 503}, 503),
         ({"statusCode": "500", "body": "no"}, 500),
         ({"statusCode": 200, "body": {"statusCode": 500, "body": "of a durable run"}}, 500),
+        ({"statusCode": 500, "error": "no node"}, 500),
+        ({"statusCode": 502, "message": "no node", "body": []}, 502),
         ({"statusCode": 404, "url": "only data"}, 200),
     ):
         outcome, callback = await hops.report(json.dumps(result))
@@ -197,3 +201,30 @@ async def test_scheduler_gets_the_entries_of_a_string_body(defaults, entries, ma
     ):
         outcome, callback = await hops.report(json.dumps({"statusCode": 200, **fields}))
         assert (callback["eventEntries"], outcome["result"]) == (entries, fields["body"])
+
+
+@cases(("v0.4", True), ("v0.5", False))
+async def test_unreadable_entries_of_a_string_body_are_a_failure(defaults, succeeded, make):
+    hops = Hops(make, defaults)
+    for body, expected in ((json.dumps(nest(101)), succeeded), ("[text", True), ("1" * 5000 + "ff", True)):
+        _, callback = await hops.report(json.dumps({"statusCode": 200, "body": body}))
+        assert (callback["succeeded"], callback["eventEntries"]) == (expected, [])
+
+
+async def test_binary_data_must_fit_as_base64(make):
+    world, message = Hops(make).world, binary(MINED, body=bytes(8 * 2**20), thirdpartyid="tp1")
+
+    response = await client_of(world).post_event(with_headers(message, content_type="image/png"), "/events")
+
+    assert (response.status_code, "base64" in response.text, world.starts.sent) == (400, True, [])
+
+
+def test_deep_event_is_in_memory_only_once():
+    body, peaks = json.dumps({"type": MINED, "data": [nest(70)] * 200}).encode(), []
+    for parse_body in (json.loads, parse_structured):
+        tracemalloc.start()
+        parse_body(body)
+        peaks.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+
+    assert peaks[1] < 1.5 * peaks[0]
