@@ -15,7 +15,7 @@ from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.invocations.subscribers import Subscription
 from automation.settings import AutomationSettings
 from components.manifests.function import ANSWERS, ON, config_name
-from kn_common.kubernetes_client.rest import Gone
+from kn_common.kubernetes_client.rest import Forbidden, Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
 
@@ -26,12 +26,14 @@ class KubernetesSubscriptions(NamespaceClient):
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
         self._config_maps = self._path("/api/v1", "configmaps")
-        self._may_stop = settings.has_defaults("v0.5")
 
     def list_all(self) -> tuple[dict[FunctionId, Subscription], str]:
         with translate_errors(self._ERROR_PREFIX):
             service_list = self._client.list(self._services, labels=_SUBSCRIBER_SELECTOR)
-        stopped = self._list(self._config_maps, _SUBSCRIBER_SELECTOR) if self._may_stop else []
+            try:
+                stopped = list(self._client.pages(self._config_maps, labels=_SUBSCRIBER_SELECTOR))
+            except Forbidden:  # With a tag in `serviceImage`, a pod can start under the Role of 0.4.0.
+                stopped = []
         subscriptions = dict(map(_parse_subscription, [*stopped, *service_list["items"]]))
         return subscriptions, service_list["metadata"]["resourceVersion"]
 
@@ -56,7 +58,7 @@ class KubernetesSubscriptions(NamespaceClient):
         source: Mapping[str, Any] | None = service if ON in service["metadata"]["labels"] else None
         if source and kind == "DELETED":
             path = f"{self._config_maps}/{config_name(service['metadata']['name'])}"
-            source = self._find(path) if self._may_stop else None
+            source = self._find(path)
         return _parse_subscription(source)[1] if source else Subscription()
 
 
