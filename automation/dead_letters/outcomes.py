@@ -77,7 +77,7 @@ def build_outcome(
     return _mark_discarded(outcome) if is_discarded else outcome
 
 
-def build_expiry_outcome(
+def build_undelivered_outcome(
     function: FunctionId, event: HttpEvent, message: str, now: datetime.datetime, *, is_discarded: bool
 ) -> ResponseEvent:
     """Return the final outcome of a held event that has never been delivered."""

@@ -12,8 +12,6 @@ from automation.tenants.held_events import HeldEvents
 
 TASK: Final = "held-events"
 CHECK_SECONDS: Final = 600.0
-MARGIN: Final = datetime.timedelta(hours=6)
-"""How long before the end of `storageContextDays` an event expires."""
 _BATCH_EVENTS: Final = 100
 _LEASE_TIME: Final = datetime.timedelta(seconds=CHECK_SECONDS)
 
@@ -34,12 +32,11 @@ class HeldEventExpiry:
         deps, total = self._deps, 0
         if not (deps.tenants.cached and self._lease.try_acquire()):
             return 0
-        cutoff = deps.clock() - datetime.timedelta(days=deps.settings.storage.context_days) + MARGIN
         functions = self._held.list_functions()
         while functions and not should_stop() and self._lease.try_acquire():
             function = functions.pop(0)
             with Isolated("failed to expire held events", kl_function=str(function)):
-                total += (count := self._held.expire(function, cutoff, _BATCH_EVENTS, self._has_room))
+                total += (count := self._held.expire(function, _BATCH_EVENTS, self._has_room))
                 if count == _BATCH_EVENTS:
                     functions.append(function)
         return total

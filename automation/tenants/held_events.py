@@ -12,12 +12,12 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
-from itertools import filterfalse, islice, takewhile
+from itertools import dropwhile, filterfalse, islice, takewhile
 from typing import Final
 
 from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
-from automation.dead_letters.outcomes import build_expiry_outcome
+from automation.dead_letters.outcomes import build_undelivered_outcome
 from automation.dependencies import Dependencies
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.http_event import parse_http_event
@@ -37,6 +37,10 @@ MAX_COUNTED: Final = 10_000
 """Counting takes one request for every 1,000 events."""
 COUNT_CACHE_SECONDS: Final = 15.0
 THREADS: Final = 16
+_EXPIRY_MARGIN: Final = datetime.timedelta(hours=6)
+"""How long before the end of `storageContextDays` an event expires."""
+_RELEASE_MARGIN: Final = _EXPIRY_MARGIN + datetime.timedelta(minutes=5)
+"""Older events are left to expire. Otherwise one could run while another replica reports it as expired."""
 _TIME_FORMAT: Final = "%Y%m%dT%H%M%S.%f"
 _KEY: Final = re.compile(rf"{FOLDER}[^/]+/[^/]+/[0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}_[^/]+")
 _EXPIRED: Final = "the event expired while its function was paused or its tenant was suspended"
@@ -94,25 +98,29 @@ class HeldEvents:
     def release(self, function: FunctionId, limit: int) -> int:
         """Publish a function's oldest events, and return their number. Raises BacklogFull."""
         self._deps.triggers.require_ready(function)
-        return self._remove(function, self._publish, islice(self._list_keys(function), limit))
+        keys = dropwhile(partial(self._ends_within, _RELEASE_MARGIN), self._list_keys(function))
+        return self._remove(function, partial(self._publish, function), islice(keys, limit))
 
     def discard(self, function: FunctionId, limit: int | None = None) -> int:
         """Delete a function's events, and return their number."""
         return self._remove(function, self._deps.objects.delete, islice(self._list_keys(function), limit))
 
-    def expire(
-        self, function: FunctionId, cutoff: datetime.datetime, limit: int, has_room: Callable[[], bool]
-    ) -> int:
-        """Give the events from before `cutoff` their outcome, and return their number.
+    def expire(self, function: FunctionId, limit: int, has_room: Callable[[], bool]) -> int:
+        """Give expired events their outcome, and return their number.
 
         `has_room` says whether they may become dead letters.
         """
         oldest = islice(self._list_keys(function), limit)
-        if not (keys := list(takewhile(lambda key: _parse_time(key) < cutoff, oldest))):
+        if not (keys := list(takewhile(partial(self._ends_within, _EXPIRY_MARGIN), oldest))):
             return 0
         if (state := self._deps.state(function)).is_gone:
             return self.discard(function, limit)
         return self._remove(function, partial(self._expire, state.function, has_room=has_room()), keys)
+
+    def _ends_within(self, margin: datetime.timedelta, key: str) -> bool:
+        """Return whether an event's retention ends within this time."""
+        retention = datetime.timedelta(days=self._deps.settings.storage.context_days)
+        return _parse_time(key) + retention < self._deps.clock() + margin
 
     def _count(self, function: FunctionId) -> Backlog:
         keys = list(islice(self._list_keys(function), MAX_COUNTED))
@@ -136,7 +144,7 @@ class HeldEvents:
         keys = filter(_KEY.fullmatch, self._deps.objects.keys(f"{FOLDER}{function}/"))
         return filterfalse(self._deps.ownership.is_foreign, keys)
 
-    def _publish(self, key: str) -> None:
+    def _publish(self, function: FunctionId, key: str) -> None:
         deps = self._deps
         if not (stored := deps.objects.get(key)):
             return
@@ -146,33 +154,40 @@ class HeldEvents:
         try:
             deps.broker.send(Message(body=body, content_type=content_type, headers=headers, has_sender=True))
         except EventRejected as error:  # It must not hold up the events behind it.
-            if not self._store_dead_letter(json.loads(head), body, 400, str(error)):
+            if not self._fail(
+                function, stored, 400, f"the Broker rejected the event: {error}", may_keep=True
+            ):
                 raise
         deps.objects.delete(key)
 
     def _expire(self, function: FunctionId, key: str, *, has_room: bool) -> None:
-        deps = self._deps
-        if not (stored := deps.objects.get(key)):
-            return
+        if stored := self._deps.objects.get(key):
+            self._fail(function, stored, 410, _EXPIRED, may_keep=has_room)
+            self._deps.objects.delete(key)
+
+    def _fail(self, function: FunctionId, stored: bytes, status: int, reason: str, *, may_keep: bool) -> bool:
+        """Give an event a dead letter and its final outcome. Return whether either was accepted."""
         head, _, body = stored.partition(b"\n")
-        is_kept = has_room and self._store_dead_letter(json.loads(head), body, 410, _EXPIRED)
-        event = parse_http_event(json.loads(head).items(), body)
-        outcome = build_expiry_outcome(function, event, _EXPIRED, deps.clock(), is_discarded=not is_kept)
+        is_kept = may_keep and self._store_dead_letter(json.loads(head), body, status, reason)
+        event, deps = parse_http_event(json.loads(head).items(), body), self._deps
+        outcome = build_undelivered_outcome(function, event, reason, deps.clock(), is_discarded=not is_kept)
         headers = dict(outcome.headers)
-        with contextlib.suppress(EventRejected):  # A retry would be rejected too.
+        try:
             deps.broker.send(
                 Message(body=outcome.body, content_type=headers.pop("content-type"), headers=headers)
             )
-        deps.objects.delete(key)
+        except EventRejected:  # A retry would be rejected too.
+            return is_kept
+        return True
 
     def _store_dead_letter(self, headers: Mapping[str, str], body: bytes, status: int, reason: str) -> bool:
-        """Return whether a sink has accepted it. With the Broker as its receiver, it causes no outcome."""
+        """Return whether a sink has kept it. With the Broker as its receiver, it causes no outcome."""
         if sink := self.dead_letters:
             response = json.dumps({"error": reason}).encode()
             failure = failure_attributes(status, self._deps.settings.delivery.broker_uri, response)
             with contextlib.suppress(EventRejected):
-                sink.store(*add_failure_attributes(headers, body, failure))
-                return True
+                is_discarded = sink.store(*add_failure_attributes(headers, body, failure))
+                return not is_discarded
         return False
 
 

@@ -73,7 +73,7 @@ class Suspensions:
 
     def next_interval(self) -> float | None:
         """Return a shorter interval while events are being released."""
-        return _BUSY_SECONDS if self._released else None
+        return _BUSY_SECONDS if any(self._released.values()) else None
 
     def _reconcile(self, tenant: str, record: TenantRecord) -> None:
         deps, started_at = self._deps, self._deps.clock().timestamp()

@@ -1,11 +1,12 @@
 """Held events are a function's backlog, and each of them ends with a delivery, a purge or an outcome."""
 
-from unittest.mock import Mock
+from unittest.mock import DEFAULT, Mock
 
 import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.functions.backlog import Backlog
+from automation.outbox.sinks import EventRejected
 from automation.tenants import held_events
 from automation.tenants.held_event_expiry import HeldEventExpiry
 from tests.automation.tables import cases
@@ -83,3 +84,26 @@ async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, ma
     is_stored = any(request.headers.get("ce-id") == "old" for request in other_program.requests)
     assert (is_stored, "eventdiscarded" in outcome) == (has_room, not has_room)
     assert world.automation.held_events.read_backlog(world.function).events == 1
+
+
+async def test_event_that_may_expire_meanwhile_is_not_released(world):
+    held = world.automation.held_events
+    await world.deliver("old")
+    world.clock.forward(days=6, hours=17, minutes=59)
+    await world.deliver("recent")
+    assert held.release(world.function, 1) == 1
+    world.clock.forward(minutes=2)
+    assert held.expire(world.function, 10, lambda: False) == 1
+    released, outcome = world.starts.sent
+    assert (released["id"], outcome["causationid"]) == ("recent", "old")
+
+
+@cases((True,), (False,))
+async def test_event_that_the_broker_rejects_gets_an_outcome(is_discarded, world):
+    await world.deliver("rejected")
+    held = world.automation.held_events
+    held.dead_letters = Mock(store=Mock(return_value=is_discarded))
+    world.starts.send = Mock(wraps=world.starts.send, side_effect=[EventRejected("413"), DEFAULT])
+    assert [held.release(world.function, 10) for _ in range(2)] == [1, 0]
+    (outcome,) = world.starts.sent
+    assert (outcome["causationid"], "eventdiscarded" in outcome) == ("rejected", is_discarded)
