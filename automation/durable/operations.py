@@ -211,7 +211,7 @@ class Update:
             type=kind,
             action=action,
             payload=payload,
-            error=validate_error(data.get("Error")),
+            error=_parse_error(data),
             options=_parse_options(kind, data),
             **texts,
         )
@@ -239,6 +239,19 @@ def validate_error(error: Any) -> Json | None:
     return error
 
 
+def _parse_error(update: Json) -> Json | None:
+    """Return an update's error, including the copy without secrets that the Node.js wrapper adds."""
+    error, redacted = validate_error(update.get("Error")), validate_error(update.get(_REDACTED_ERROR))
+    return {**error, _REDACTED_ERROR: redacted} if error and redacted else error
+
+
+def select_shown_error(error: Json) -> Json:
+    """Return an error's copy without secrets, if it has one. Only a replay needs the original."""
+    redacted = error.get(_REDACTED_ERROR)
+    return redacted if isinstance(redacted, dict) else error
+
+
+_REDACTED_ERROR: Final = "RedactedError"
 _STRING_FIELDS: Final = {"name": "Name", "sub_type": "SubType", "parent_id": "ParentId"}
 
 

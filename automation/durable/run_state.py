@@ -38,6 +38,7 @@ from automation.durable.operations import (
     RequestRejected,
     Update,
     byte_size,
+    select_shown_error,
 )
 from components import stages
 
@@ -467,7 +468,7 @@ class Execution:
     def _update(self, update: Update, target: Json | None) -> None:
         if update.type == EXECUTION:
             status = SUCCEEDED if update.action == "SUCCEED" else FAILED
-            self._close(status, update.payload, update.error)
+            self._close(status, update.payload, update.error and select_shown_error(update.error))
             return
         operation = self.operations.get(update.id)
         if update.parent_id:
@@ -652,7 +653,7 @@ def _is_outcome(output: Any) -> bool:
 
 def _result_details(update: Update) -> dict[str, Any]:
     if update.error:
-        return {"Error": {"Payload": update.error}}
+        return {"Error": {"Payload": select_shown_error(update.error)}}
     return {"Result": {"Payload": update.payload, "Truncated": False}} if update.payload is not None else {}
 
 

@@ -25,6 +25,7 @@ from automation.durable.operations import (
     Operation,
     RequestRejected,
     decode_payload,
+    select_shown_error,
 )
 from automation.durable.pending_callbacks import WAIT_FOR_CALLBACK, callback_prompt, enclosing_wait
 from automation.durable.run_state import Execution
@@ -224,7 +225,7 @@ def _step(run: Execution, operation: Operation, children: Sequence[Operation]) -
         input=_truncated_result(operation.input)[0],
         result=result,
         is_cut=is_truncated,
-        error=_error(error) if error else None,
+        error=_error(select_shown_error(error)) if error else None,
     )
 
 

@@ -15,11 +15,13 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
 
+from automation.durable.run_steps import describe_steps
 from automation.events.json_text import to_json_text
 from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.parser import parse
 from automation.invocations import messages
 from local.emulator.eventing.messages import decode
+from tests.automation.durable.entries import running_journal
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
 from tests.runtimes.conftest import deliver, npm, only, side_by_side
@@ -49,9 +51,21 @@ class TokenCheckHandler(BaseHTTPRequestHandler):
     def log_message(self, *_): ...
 
 
+class CheckpointHandler(TokenCheckHandler):
+    """Also collects the updates of checkpoints."""
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.updates += request.get("Updates", [])
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b'{"CheckpointToken": "t", "NewExecutionState": {"Operations": []}}')
+
+
 @pytest.fixture(scope="module")
 def service():
-    with serve_in_thread(ThreadingHTTPServer(("127.0.0.1", 0), TokenCheckHandler)) as server:
+    with serve_in_thread(ThreadingHTTPServer(("127.0.0.1", 0), CheckpointHandler)) as server:
+        server.updates = []
         server.env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": f"http://127.0.0.1:{server.server_port}"}
         yield server
 
@@ -182,12 +196,12 @@ def history(language, first, pause):
     return {**RUN, "InitialExecutionState": state}
 
 
-def start_with_sdk(run, language, files):
+def start_with_sdk(run, language, files, **variables):
     """Start a function that supports replay checks."""
     env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
     if language == "nodejs":
         env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
-    return run(files, DURABLE="replays", **env)
+    return run(files, **{"DURABLE": "replays", **env, **variables})
 
 
 @only(*BOTH)
@@ -332,3 +346,29 @@ def test_checkpoint_of_a_failed_step_has_no_secret(run, service):
     state = {"Operations": [{"Id": "r-1", "Type": "EXECUTION", "Status": "STARTED"}]}
 
     assert function.send({**RUN, "InitialExecutionState": state}).result["Result"] == '"[redacted]"'
+
+
+FAILING_STEP_JS = """
+const { withDurableExecution } = require('@aws/durable-execution-sdk-js');
+
+const fail = async () => { throw new Error('clé hidden-key'); };
+const child = (context) => context.step('call', fail, { retryStrategy: () => ({ shouldRetry: false }) });
+exports.handler = withDurableExecution((event, context) =>
+  context.runInChildContext('child', child).catch((error) => error.message));
+"""
+
+
+@only("nodejs")
+def test_failed_step_shows_no_secret_and_replays_unchanged(run, service):
+    service.status, service.asked, service.updates = 200, [], []
+    env = {"KEY": "hidden-key", "KNATIVE_LAMBDA_SECRETS": "KEY", **service.env}
+    function = start_with_sdk(run, "nodejs", {"parser.js": FAILING_STEP_JS}, **env)
+
+    for _ in ("first invocation", "replay"):
+        journal = running_journal(*service.updates)
+        state = {"Operations": [operation.to_wire(1000) for operation in journal.run.operations.values()]}
+        assert function.send({**RUN, "InitialExecutionState": state}).result["Result"] == '"clé hidden-key"'
+
+    for shown in (describe_steps(journal.run), journal.events):
+        assert "clé [redacted]" in str(shown)
+        assert "hidden-key" not in str(shown)

@@ -9,8 +9,8 @@ const { once } = require('node:events');
 const { createServer } = require('node:http');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 const { trackInvocation } = require('./durable_calls');
+const { redactCheckpoints, redactError } = require('./durable_errors');
 const { defineGlobal } = require('./publishing');
-const { redactSecrets } = require('./secret_values');
 
 const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
 const PLUGIN_LOAD_TIMEOUT_MS = 5000; // how long the SDK may take to load its plugins
@@ -22,23 +22,17 @@ const UNSUPPORTED_SDK_ERROR = 'this SDK version cannot replay without running st
  * that loaded it.
  */
 function withReplayChecks(handler, wanted, code) {
+  if (process.env.KNATIVE_LAMBDA_SECRETS) redactCheckpoints();
   const call = (event, context) => {
     if (event?.[CHECKS]) return check({ calls: event[CHECKS], wanted, code }, context.signal);
     const output = handler.call(event, context);
     if (typeof output?.then !== 'function') return output;
-    const outputPromise = output.then(redactError);
+    // The SDK returns a failed run as a value.
+    const outputPromise = output.then((value) => (value?.Error instanceof Object ? { ...value, Error: redactError(value.Error) } : value));
     trackInvocation(event, outputPromise);
     return outputPromise;
   };
   return { ...handler, call };
-}
-
-/** Return the SDK's output without secrets in its error. The SDK returns a failed run as a value. */
-function redactError(output) {
-  const error = output?.Error;
-  if (error?.ErrorMessage) error.ErrorMessage = redactSecrets(error.ErrorMessage);
-  if (Array.isArray(error?.StackTrace)) error.StackTrace = error.StackTrace.map(redactSecrets);
-  return output;
 }
 
 /** Return how each invocation would end. `unfit` gives the reason if that cannot be determined. */
@@ -76,7 +70,7 @@ async function replayAll({ calls, wanted, code }) {
     const replay = new Replay();
     const ended = replay.run(async () => handler.call(call, CONTEXT)).catch(failedOutput);
     const { Status: status, Error: error = null } = await Promise.race([ended, replay.over]);
-    return { status, error, next: replay.next };
+    return { status, error: error && redactError(error), next: replay.next };
   };
   const started = calls.find((call) => call.InitialExecutionState.Operations.length > 1);
   // Version 2.3.0 reports PENDING when the steps have changed.

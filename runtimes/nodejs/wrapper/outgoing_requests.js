@@ -191,4 +191,4 @@ class RequestReplayer {
   }
 }
 
-module.exports = { RequestReplayer, startRecording };
+module.exports = { RequestReplayer, onEachRequest, startRecording };
