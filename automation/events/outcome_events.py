@@ -84,7 +84,7 @@ def build_response(
 
 
 def build_failure(
-    ids: InvocationIds, error: Mapping[str, Any], now: datetime.datetime, *, will_replay: bool, **data: str
+    ids: InvocationIds, error: Mapping[str, Any], now: datetime.datetime, *, will_replay: bool, **data: Any
 ) -> ResponseEvent:
     """Return the event for an invocation whose last attempt has failed."""
     ids = ids._replace(extensions={**ids.extensions, WILL_REPLAY: json.dumps(will_replay)})

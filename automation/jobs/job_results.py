@@ -8,6 +8,7 @@ time, so the run's record is authoritative, not the list of Jobs.
 import datetime
 import json
 import logging
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from itertools import takewhile
@@ -49,6 +50,7 @@ RESULT_TOO_LARGE: Final = (
     "write it to a bucket, and return its location"
 )
 """Takes the place of a result that the Job's log has only in part."""
+_RESULT_STATUS: Final = re.compile(r'"result": ?\{"statusCode": ?([0-9]{3})\b')
 _LOG: Final = logging.getLogger(__name__)
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
@@ -139,15 +141,17 @@ class JobRunWatcher:
         request = _read_event(job)
         ids, payload = InvocationIds.read(function, request), request["data"]["payload"]
         context_id = payload.get("contextId") if isinstance(payload, dict) else None
-        context = {"contextId": context_id} if isinstance(context_id, str) else {}
+        context: dict[str, Any] = {"contextId": context_id} if isinstance(context_id, str) else {}
         ids = ids._replace(invocation_id=job["metadata"]["labels"][job_run.RUN])
         if outcome.message:
             error = {"code": outcome.code or "RUNTIME_ERROR", "message": outcome.message}
+            if outcome.status_code:
+                context["result"] = {"statusCode": outcome.status_code, "body": None}
             event = build_failure(
                 ids, {**error, "retryable": outcome.may_help}, outcome.at, will_replay=False, **context
             )
         else:
-            result = {"statusCode": outcome.status_code, "body": json.loads(outcome.result or "null")}
+            result = {"statusCode": outcome.status_code or 200, "body": json.loads(outcome.result or "null")}
             event = build_response(ids, 200, {**context, "result": result}, outcome.at)
         headers = dict(event.headers)
         try:
@@ -182,7 +186,8 @@ class AttemptOutcome(NamedTuple):
     code: str = ""
     result: str = ""
     """What the handler returned, as JSON."""
-    status_code: int = 200
+    status_code: int | None = None
+    """The status of the result, if one is known."""
     may_help: bool = False
     """Whether a retry may succeed."""
 
@@ -198,10 +203,15 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
         # For the scheduler, a wrapper responds to a permanent error with status 200.
         if response["status"] < MIN_ERROR_STATUS and not {"contextId", "error"} <= fields.keys():
             if response.get("cut"):
-                return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
+                if _is_reported(job, pod, response):  # The response event has the whole result.
+                    return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
+                return AttemptOutcome(
+                    at, RESULT_TOO_LARGE, "RUNTIME_ERROR", status_code=_read_status(response)
+                )
             result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
-            value, status = (result["body"], result.get("statusCode", 200)) if is_wrapped else (result, 200)
+            value = result["body"] if is_wrapped else result
+            status = result.get("statusCode", 200) if is_wrapped else response["status"]
             return AttemptOutcome(at, "", result=json.dumps(value), status_code=status)
         error = fields["error"] if isinstance(fields.get("error"), dict) else {}
         message = str(error.get("message") or f"the function returned {response['status']}")
@@ -221,6 +231,14 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
         else "its pod was lost through eviction, node failure or deletion"
     )
     return AttemptOutcome(at, reason, "RUNTIME_ERROR" if process_exit else "SYSTEM_ERROR", may_help=True)
+
+
+def _read_status(response: Json) -> int | None:
+    """Return the status of a truncated response's result, or None if it was cut off too."""
+    if not is_from_wrapper(response["body"]):
+        return int(response["status"])
+    match = _RESULT_STATUS.search(response["body"])
+    return int(match[1]) if match else None
 
 
 def _read_event(job: Json) -> Any:

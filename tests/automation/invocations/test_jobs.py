@@ -296,6 +296,23 @@ def test_truncated_response_is_not_stored_as_the_result():
 
 
 @cases(
+    without_wrapper=(201, "aaaa", {}, 201),
+    evicted=(200, '{"functionName":"f","result":{"statusCode":503,"body":"a', {"deletionTimestamp": ""}, 503),
+)
+def test_lost_result_is_a_failure_with_its_status(status, body, metadata, expected, world):
+    world.cluster.read_response = lambda _: {"status": status, "body": body, "cut": True}
+    world.cluster.pod = lambda name: {"metadata": {"name": name, **metadata}}
+    world.run_until(status=status)
+
+    (message,) = world.broker.send.call_args.args
+    data = json.loads(message.body)
+    assert (world.run.state, list(world.cluster.all)) == ("failed", [FIRST])
+    assert message.headers["ce-type"].endswith("response.error")
+    assert data["result"] == {"statusCode": expected, "body": None}
+    assert "exceeds 256 KiB" in data["error"]["message"]
+
+
+@cases(
     ({"status": 200, "result": {"body": 7}}, "success"),
     (PERMANENT_FAILURE, "error"),
     ({"reason": "DeadlineExceeded"}, "timeout"),
