@@ -80,7 +80,8 @@ def rank_candidates(code: Code, language: str | None, preferred: str = "") -> li
     reader = _Reader(_read_sources(code, paths), preferred)
     found = [each for path in paths if (each := reader.inspect(path, is_expected=path in (preferred, main)))]
     if any(each.entry == preferred for each in found) and all(each.rank < Rank.HANDLER for each in found):
-        found += _find_nested_handlers(code, preferred)
+        # A handler that does not import the fallback may belong to a vendored package.
+        found += [each for each in find_nested_handlers(code, language, found) if preferred in each.imports]
     found = [
         replace(each, rank=Rank.HELPER) if any(_is_helper(each, other) for other in found) else each
         for each in found
@@ -92,13 +93,24 @@ def rank_candidates(code: Code, language: str | None, preferred: str = "") -> li
     return distinct
 
 
-def _find_nested_handlers(code: Code, helper: str) -> list[Candidate]:
-    """Return handlers such as app/handler.py that import a file. Others may belong to vendored packages."""
-    paths = [path for path in sorted(code) if _NESTED_ENTRY.fullmatch(path)]
-    small = [path for path in paths if code.members[path].size <= _MAX_NESTED_BYTES][:_MAX_NESTED_FILES]
-    reader = _Reader(_read_sources(code, small), helper)
+def find_nested_handlers(code: Code, language: str | None, known: Sequence[Candidate]) -> list[Candidate]:
+    """Return handlers such as app/handler.py, apart from known candidates and their build output."""
+    main = find_main(code)
+    paths = [
+        path
+        for path in sorted(filter(_NESTED_ENTRY.fullmatch, code))
+        if language in (None, language_of(path).name)
+        and not any(path == each.entry or _is_same_module(path, each.entry, main) for each in known)
+    ]
+    paths = paths[:_MAX_NESTED_FILES]
+    small = [path for path in paths if code.members[path].size <= _MAX_NESTED_BYTES]
+    reader = _Reader(_read_sources(code, small), "")
     found = (reader.inspect(path, is_expected=False) for path in small)
-    return [each for each in found if each and each.rank is Rank.HANDLER and helper in each.imports]
+    # Bundles are too large to read here, so their names alone make them candidates.
+    bundles = [path for path in paths if path not in small and path.endswith(SCRIPTS)]
+    return [each for each in found if each and each.rank is Rank.HANDLER] + [
+        Candidate(entry=path, function=DEFAULT_HANDLER, rank=Rank.FALLBACK) for path in bundles
+    ]
 
 
 def inspect_file(code: Code, path: str) -> Candidate | None:

@@ -91,7 +91,8 @@ def select(
     runs_handler = (
         may_choose and own and own.rank is Rank.HANDLER and (chosen.function or not own.shadowed_by)
     )
-    notes = _describe_choice(code, chosen, ranked, is_kept=bool(kept))
+    nested = handler_candidates.find_nested_handlers(code, language, ranked) if own else []
+    notes = _describe_choice(code, chosen, ranked + nested, is_kept=bool(kept))
     if own and (
         unusable := _list_unusable_files(code, own, ranked, running if version == _RUNS_HANDLER else "")
     ):

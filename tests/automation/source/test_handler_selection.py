@@ -186,3 +186,20 @@ async def test_handler_in_a_subfolder_is_deployed_and_kept(make_world):
         world.put(source.encode(), "app/handler.py")
         world.roll_out()
         assert world.recorded.deployment.handler == "app.handler.handler"
+
+
+@pytest.mark.parametrize("by_definition", [True, False])
+@cases(
+    fallback=(HELPER_JS, "dist/index.js", JS),
+    handler=({"parser.js": JS}, "dist/index.js", JS),
+    bundle=(HELPER_JS, "dist/index.js", JS + " " * 2**20),
+    python=(HELPER, "app/handler.py", PY),
+)
+def test_note_names_an_unselected_handler_in_a_subfolder(files, path, text, by_definition):
+    selection = select(code(files | {path: text}), by_definition=by_definition)
+    assert selection.handler.entry in files
+    assert selection.notes[0].count(f".handler in {path}") == 1
+
+
+def test_build_output_is_not_another_candidate():
+    assert select(code({"index.ts": HANDLER_TS, "dist/index.js": JS})).notes == ()
