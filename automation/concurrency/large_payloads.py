@@ -4,8 +4,10 @@ A thread is not enough, because one call into C, such as decoding a large JSON d
 of its process. Arguments and results are pickled, which is fast for strings and slow for many small objects,
 so results should be small.
 
-A process starts with the first input that needs it, which adds half a second. It uses 20 MB of memory, and up
-to 130 MB for the worst documents.
+A process starts with the first input that needs it, which adds half a second. It handles one input at a time,
+so concurrent ones add only their text. With Python 3.11, the peak resident memory is 45 MiB without input,
+320 MiB for a custom event of 10 MiB just below `dense_json.MAX_CONTAINERS`, and 460 MiB for a handler's
+result with 8 MiB of nested arrays.
 """
 
 import asyncio

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from automation.dead_letters.model import REJECTION_ATTRIBUTE
 from automation.errors import EventNotAllowed, InvalidEvent
 from automation.events import event_rules
+from automation.events.dense_json import is_dense, separate_data, split_document
 from automation.events.event_rules import is_nested
 from automation.events.field_readers import format_value, header_attributes
 from automation.events.function_ids import TENANT_ATTRIBUTE
@@ -88,6 +89,10 @@ def check_event(
 def _read_members(body: bytes) -> Iterable[tuple[str, Any]]:
     """Return the members of a structured event, including repeated ones."""
     try:
+        if is_dense(body):
+            for part in split_document(body):
+                json.loads(part.decode())
+            body, _ = separate_data(body)
         members = json.loads(body.decode(), object_pairs_hook=tuple)
     except (ValueError, RecursionError):
         members = None

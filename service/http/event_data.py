@@ -7,6 +7,8 @@ it, so that ordinary events cost nothing more.
 
 from typing import Any
 
+from automation.events.dense_json import is_dense, separate_data
+from automation.events.http_event import structured_attributes
 from automation.events.json_members import read_members
 from automation.events.json_text import JsonText
 from automation.events.outcome_events import FAILURE_TYPES, SUCCESS
@@ -14,11 +16,14 @@ from automation.events.parser import is_custom_type
 from automation.events.results import parse_response
 from components.manifests.function import START_EVENT
 from service.http import strict_json
-from service.http.strict_json import UnsupportedJson
+from service.http.strict_json import InvalidJson, UnsupportedJson
 
 
 def parse_data(event_type: object, text: bytes) -> Any:
     """Return an event's JSON data. That of a custom event may remain JsonText. Raises InvalidJson."""
+    if is_dense(text) and is_custom_type(event_type):
+        strict_json.check_syntax(text)
+        return JsonText(text)
     try:
         return strict_json.loads(text)
     except UnsupportedJson as error:
@@ -37,6 +42,13 @@ def parse_data(event_type: object, text: bytes) -> Any:
 
 def parse_structured(body: bytes) -> Any:
     """Return a structured event, whose attributes are always strict JSON. Raises InvalidJson."""
+    if is_dense(body) and is_custom_type(structured_attributes(body).get("type")):
+        strict_json.check_syntax(body)
+        try:
+            envelope, data = separate_data(body)
+        except ValueError as error:
+            raise InvalidJson(str(error)) from None
+        return {**strict_json.loads(envelope), "data": JsonText(data)}
     try:
         return strict_json.loads(body)
     except UnsupportedJson as error:

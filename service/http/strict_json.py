@@ -4,6 +4,7 @@ import json
 import math
 from typing import Any, Final, NoReturn
 
+from automation.events.dense_json import is_dense, split_document
 from automation.events.untrusted_json import is_deeper_than
 
 MAX_DEPTH: Final = 64
@@ -44,9 +45,12 @@ def loads(text: bytes | str) -> Any:
 def check_syntax(text: bytes) -> None:
     """Raise InvalidJson unless a runtime wrapper can parse a document. The limits of `loads` do not apply."""
     try:
-        json.loads(text.decode(), object_pairs_hook=len, parse_constant=_reject_constant)
+        for part in split_document(text) if is_dense(text) else [text]:
+            json.loads(part.decode(), object_pairs_hook=len, parse_constant=_reject_constant)
     except RecursionError:
         raise InvalidJson("nested too deeply; allowed: 900 levels") from None
+    except json.JSONDecodeError as error:  # A position would be relative to the part.
+        raise InvalidJson(f"malformed JSON: {error.msg if is_dense(text) else error}") from None
     except ValueError as error:
         raise InvalidJson(f"malformed JSON: {error}") from None
 
