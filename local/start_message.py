@@ -11,6 +11,7 @@ from typing import Final
 from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from kn_lambda.terminal import hints
 from local.api_tokens import tokens_file
+from local.client import TENANT
 from local.emulator.addresses import Addresses
 from service.auth import sign_in_links
 
@@ -61,7 +62,7 @@ def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:
     program, token = command(), tokens_file(addresses).read_text()
     yield (
         f"open the console (single-use sign-in link, valid for {sign_in_links.VALID_MINUTES} minutes)",
-        sign_in_links.create_link(f"{addresses.service}/console", token, time.time()),
+        sign_in_links.create_link(f"{addresses.service}/console?third_party_id={TENANT}", token, time.time()),
     )
     yield "get a new sign-in link", f"{program} console"
     yield "invoke a function", f"""{program} invoke hello '{{"name": "you"}}'"""

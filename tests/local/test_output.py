@@ -109,9 +109,10 @@ def test_shows_addresses_and_valid_commands(here, monkeypatch, is_made):
     monkeypatch.chdir(here.data)
     Path("mine" if is_made else "other").mkdir()
     (_, link), *steps = next_steps(here)
-    shown = {here.broker, here.service, here.gateway, here.storage, here.api, here.data, link.split("#")[0]}
+    shown = {here.broker, here.service, here.gateway, here.storage, here.api, here.data, link.split("?")[0]}
     assert set(labeled_addresses(here).values()) == shown
-    assert ("/console#ticket=" in link, Path("api-token").read_text().strip() in link) == (True, False)
+    assert "/console?third_party_id=demo#ticket=" in link
+    assert Path("api-token").read_text().strip() not in link
     assert any("init mine" in command for _, command in steps) != is_made
     for program, word, *rest in (shlex.split(part) for _, line in steps for part in line.split(" && ")):
         if (program, word) != ("cat", f"{here.data}/api-token"):

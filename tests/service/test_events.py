@@ -103,6 +103,7 @@ REJECTED = [
     *[(nested(depth), "nested too deeply; allowed: 64 levels") for depth in (65, 1000, 7000)],
     *[(nested(depth, b'{"a":', b"}"), "nested too deeply") for depth in (65, 2000)],
     (structured(id=None), "id: missing"),
+    (structured(id=None), "with the content type application/cloudevents+json"),
     (structured(type=None), "type: missing"),
     (structured(id=5), "id: must be a non-empty string"),
     (structured(source=["x"]), "source: must be a non-empty string"),

@@ -153,7 +153,9 @@ async def test_quotas_override_the_stack(world, terminal):
     await world.create("acme/more")
     _, out, _ = await kn("tenant", "set", "acme", "--quota", "functions=default")
     assert out == "tenant acme is active; quota overrides: tokens=unlimited\n"
-    assert "tokens (override)" in (await world.api.get("/console/tenants")).text
+    page = (await world.api.get("/console/tenants")).text
+    assert "tokens (override)" in page
+    assert "instances (sum of maxReplicas)" in page
 
 
 async def test_queued_builds_and_jobs_follow_the_record(world):
