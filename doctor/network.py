@@ -5,7 +5,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME as CONFIGMAP
-from automation.background.network_policy_check import ENFORCED, IGNORED, POLICIES
+from automation.background.network_policy_check import POLICIES
+from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
@@ -32,8 +33,8 @@ def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
     if enforcement == ENFORCED:
         yield Finding(subject, State.OK, "enforced")
     elif enforcement == IGNORED:
-        remedy = "install a network plugin that enforces NetworkPolicies, such as Calico or Cilium"
-        yield Finding(subject, State.NOTE, "not enforced: any pod can connect to any other pod", remedy)
+        problem = "not enforced: any pod can connect to any other pod"
+        yield Finding(subject, State.NOTE, problem, ENFORCEMENT_REMEDY)
     else:
         message = "enforcement is not known yet; the control plane tests it a few seconds after it starts"
         yield Finding(subject, State.NOTE, message)

@@ -4,11 +4,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from automation.background.network_policy_check import IGNORED
 from automation.errors import PlatformError
 from automation.events.configuration import SecretVariable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.functions.admission import foreign_secret_problems
+from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED
 from components.event_paths import EVENT_PATHS
 from components.manifests import aws_regions, job_run
 from components.manifests.function import SERVING
@@ -43,16 +43,20 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
             "python -m engine config set tenantIsolation true, then check again for the consequences",
         )
         return
-    if read_enforcement(cluster, declared) == IGNORED:
+    enforcement = read_enforcement(cluster, declared)
+    if enforcement == IGNORED:
         yield _note(
             "not effective: the cluster ignores NetworkPolicies, so functions can still reach the Broker",
-            "install a network plugin that enforces NetworkPolicies",
+            ENFORCEMENT_REMEDY,
         )
         return
     yield from _check_shared_credentials(variables)
     live = live_objects.find(declared)
     if live is None or _VARIABLE in service_environment([declared | live]):
-        yield Finding(SUBJECT, State.OK, "on")
+        if enforcement == ENFORCED:
+            yield Finding(SUBJECT, State.OK, "on")
+        else:
+            yield _note("on, but it is not known whether the cluster enforces NetworkPolicies", "")
         return
     namespace = declared["metadata"]["namespace"]
     secrets = [manifest for manifest in manifests if manifest["kind"] == "Secret"]

@@ -14,6 +14,7 @@ from starlette.responses import Response
 
 from automation.adapters.http.dead_letters import HttpDeadLetterSink
 from automation.app import Automation
+from automation.background.network_policy_check import POLICIES
 from automation.concurrency.resources import Resources
 from automation.concurrency.threads import FairSemaphore
 from automation.events.model import Event
@@ -276,6 +277,8 @@ def _create_user_endpoints(
         volume=deps.volume,
         broker=deps.broker,
         images=deps.images,
+        policy_check=deps.task_cursor(POLICIES),
+        settings=deps.settings,
         system=deps.system,
     )
     run_api = runs.RunDependencies(

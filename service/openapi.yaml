@@ -2220,6 +2220,10 @@ components:
       type: object
       properties:
         conditions: *conditions
+        tenant_isolation:
+          type: [string, 'null']
+          enum: [enforced, ignored, unknown, 'off', null]
+          description: Whether the cluster enforces the NetworkPolicies that isolate tenants. It is `off` without `tenantIsolation`, and null for a tenant's token.
         lagging_functions:
           type: [array, 'null']
           description: The functions whose serving instances do not have the environment's current settings yet. It is null until the responding replica has compared all functions. A tenant's token gets only its own functions.

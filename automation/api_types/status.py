@@ -72,3 +72,4 @@ class EnvironmentStatusJson(TypedDict):
 
     conditions: list[ConditionJson]
     lagging_functions: list[LaggingFunctionJson] | None
+    tenant_isolation: NotRequired[str | None]

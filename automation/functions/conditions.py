@@ -64,8 +64,9 @@ class Reason(enum.StrEnum):
     STALLED = "DeliveryStalled"
     VOLUME_FILLING = "StorageVolumeFilling"
     TASK_FAILING = "BackgroundTaskFailing"
+    NOT_ISOLATED = "IsolationNotEnforced"
     SETTINGS_PENDING = "SettingsNotApplied"
-    """These six apply to an environment."""
+    """These seven apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)

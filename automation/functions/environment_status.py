@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
+from automation.functions.isolation_status import ENFORCEMENT_REMEDY, IGNORED
 from automation.functions.missed_work import DeadLetterReport, share_conditions
 from automation.functions.remedies import trigger_remedies
 from automation.functions.shortages import Shortage, fleet_shortage_conditions
@@ -66,6 +67,10 @@ class EnvironmentObservations:
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     volume_shortage: str = ""
     """What is running out on the volume of the in-cluster storage."""
+    tenant_isolation: str | None = None
+    """One of the states in `isolation_status`. Tenants do not get it."""
+    requires_isolation: bool = False
+    """Whether isolation that is not enforced is a failure."""
     dead_letter_report: DeadLetterReport = field(default_factory=DeadLetterReport)
     dead_letters: int = 0
     poison: int = 0
@@ -141,6 +146,17 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
                 title="The storage's volume is filling up",
                 cause=f"{observed.volume_shortage}; an operator should {storage_volume.REMEDY}",
                 note="Logs and invocation histories are the first to be dropped.",
+                remedies=doctor,
+            )
+        ]
+    if observed.tenant_isolation == IGNORED:
+        conditions += [
+            Condition(
+                reason=Reason.NOT_ISOLATED,
+                level=Level.FAILED if observed.requires_isolation else Level.ASKS,
+                title="Tenant isolation is not enforced",
+                cause="the cluster ignores NetworkPolicies, so functions can reach the Broker and each other",
+                note=f"To enforce it, {ENFORCEMENT_REMEDY}.",
                 remedies=doctor,
             )
         ]

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.targets import announce_targets
-from kn_lambda.commands.smoke_test import SmokeTest
+from kn_lambda.commands.smoke_test import NotVerified, SmokeTest
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import TABLE, Output, sanitize
@@ -18,7 +18,8 @@ class PhaseResult:
     """The result of one phase. The field names are those of the JSON output."""
 
     phase: str
-    ok: bool
+    ok: bool | None
+    """None is a note, which is neither a success nor a failure."""
     seconds: float
     details: str
 
@@ -33,21 +34,23 @@ class _Report:
         """The errors of the failed phases, by phase."""
 
     def run(self, phase: str, action: Callable[[], str]) -> bool:
-        """Run a phase, and return whether it passed."""
+        """Run a phase, and return False if it failed. A phase that had nothing to verify is not listed."""
         started_at = time.monotonic()
+        ok: bool | None = True
         try:
-            details = action()
+            if not (details := action()):
+                return True
+        except NotVerified as note:
+            ok, details = None, f"{note.message}; {note.remedy}"
         except CommandError as error:
-            self.errors[phase], details = error, error.message
-        result = PhaseResult(
-            phase, phase not in self.errors, round(time.monotonic() - started_at, 1), details
-        )
+            ok, details, self.errors[phase] = False, error.message, error
+        result = PhaseResult(phase, ok, round(time.monotonic() - started_at, 1), details)
         self.results.append(result)
         if self._output.format == TABLE:
-            label = self._output.format_status(result.ok)
-            summary = f"  {sanitize(details)}" if result.ok else ""  # The error follows on standard error.
+            label = self._output.format_status(ok)
+            summary = "" if ok is False else f"  {sanitize(details)}"  # The error follows on standard error.
             self._output.line(None, f"{label}  {phase:<7} {result.seconds:>5.1f} s{summary}")
-        return result.ok
+        return ok is not False
 
 
 def run_smoke_test(args: Namespace, output: Output) -> int:
@@ -64,6 +67,7 @@ def run_smoke_test(args: Namespace, output: Output) -> int:
                 "invoke": test.invoke,
                 "event": test.send_event,
                 "logs": test.read_log,
+                "network": test.check_isolation,
             }
         try:
             for phase, action in phases.items():

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
+from automation.functions.conditions import Level, Reason
+from automation.functions.isolation_status import ENFORCED, OFF
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import SYNC_INVOKE_TYPE, build_event, function_path
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
@@ -19,6 +21,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import qualify_tenant
 from kn_lambda.terminal.flags import default_flags
 from kn_lambda.terminal.output import Output
+from kn_lambda.views.conditions import environment_status
 
 DEFAULT_TENANT: Final = "smoke-test"
 """Tenant of the function if the context has none."""
@@ -37,6 +40,10 @@ def handler(event):
 
 _PERMISSIONS: Final = ("read", "deploy")
 _POLL_SECONDS: Final = 0.5
+
+
+class NotVerified(CommandError):
+    """A phase did not pass, but that does not fail the test."""
 
 
 class SmokeTest:
@@ -131,6 +138,20 @@ class SmokeTest:
             message = f"the function's output did not appear in its log within {self._timeout}"
             raise CommandError("; ".join([message, *problems]), hint="doctor")
         return "the log has the function's output"
+
+    def check_isolation(self) -> str:
+        """Verify that the cluster enforces tenant isolation. Return "" if the stack has none."""
+        status = environment_status(self._service)
+        isolation = status.get("tenant_isolation") if status else None
+        if isolation == OFF:
+            return ""
+        if isolation == ENFORCED:
+            return "the cluster enforces the NetworkPolicies that isolate tenants"
+        for condition in status["conditions"] if status else ():
+            if condition["reason"] == Reason.NOT_ISOLATED:
+                error = CommandError if condition["level"] == Level.FAILED else NotVerified
+                raise error(condition["line"], hint=condition["note"])
+        raise NotVerified("it is not known whether NetworkPolicies isolate tenants", hint="env doctor")
 
     def delete(self) -> str:
         """Delete the function, if it exists."""

@@ -21,12 +21,15 @@ from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
+from automation.functions.isolation_status import OFF, UNKNOWN
 from automation.functions.missed_work import DeadLetterReport
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
+from automation.periodic.task_leases import TaskCursor
 from automation.ports import ImageRegistry
 from automation.retention.volume import StorageVolume
 from automation.runs.callbacks import OutcomeCallbacks
+from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs, DeliveryReport
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
@@ -65,6 +68,8 @@ class EnvironmentStatus:
         volume: StorageVolume,
         broker: EventSink,
         images: ImageRegistry,
+        policy_check: TaskCursor,
+        settings: AutomationSettings,
         system: System,
     ) -> None:
         self._live_status = live_status
@@ -76,6 +81,8 @@ class EnvironmentStatus:
         self._volume = volume
         self._broker = broker
         self._images = images
+        self._policy_check = policy_check
+        self._settings = settings
         self._system = system
         self._readers = service.readers
         self._health = service.health
@@ -118,17 +125,19 @@ class EnvironmentStatus:
 
     async def _check(self) -> None:
         try:
-            states, broker, triggers, (backlog, delivery), rabbitmq, (depths, report) = await asyncio.gather(
+            states, broker, triggers, observations, rabbitmq, (depths, report) = await asyncio.gather(
                 self._check_stores(),
                 _with_timeout(self.probe_broker(), _TIMEOUT_MESSAGE),
                 self.find_unready_triggers(),
                 asyncio.gather(
                     _with_timeout(self._live_status.backlog(), {}),
                     _with_timeout(self._read_delivery_report(), DeliveryReport()),
+                    _with_timeout(self._read_isolation(), UNKNOWN),
                 ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
                 self._observe_dead_letters(),
             )
+            backlog, delivery, isolation = observations
             dead_letters, poison = depths
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._latest = EnvironmentObservations(
@@ -145,6 +154,8 @@ class EnvironmentStatus:
                 lagging=self._renewals.lagging,
                 failing_tasks=list(map(vars, self._task_failures.current())),
                 volume_shortage=self._volume.describe_shortage(),
+                tenant_isolation=isolation,
+                requires_isolation=self._settings.has_defaults("v0.5"),
                 dead_letters=dead_letters,
                 dead_letter_report=report,
                 poison=poison,
@@ -161,6 +172,14 @@ class EnvironmentStatus:
             _with_timeout(self._probe(self._images.check), _TIMEOUT_MESSAGE),
         )
         return {**states, "registry": registry or "ok"}
+
+    async def _read_isolation(self) -> str:
+        if not self._settings.tenants.isolation:
+            return OFF
+        if self._settings.closed_url:  # Otherwise, nothing keeps a stored result up to date.
+            with contextlib.suppress(PlatformError):
+                return (await self._readers.call(self._policy_check.position)).last or UNKNOWN
+        return UNKNOWN
 
     async def _read_delivery_report(self) -> DeliveryReport:
         with contextlib.suppress(PlatformError):  # The probe reports a Broker that does not respond.
@@ -232,7 +251,11 @@ def endpoints(
         observed = await environment.observe(request.state.holder.tenant)
         conditions = [condition.as_json() for condition in environment_conditions(observed)]
         lagging = None if observed.lagging is None else [function.as_json() for function in observed.lagging]
-        return JSONResponse(EnvironmentStatusJson(conditions=conditions, lagging_functions=lagging))
+        return JSONResponse(
+            EnvironmentStatusJson(
+                conditions=conditions, lagging_functions=lagging, tenant_isolation=observed.tenant_isolation
+            )
+        )
 
     async def broker(request: Request) -> Response:
         problem = await environment.probe_broker()

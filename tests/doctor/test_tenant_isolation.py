@@ -33,7 +33,7 @@ def control_plane(**variables):
     )
 
 
-def check(declared, live=None, *, policies=(), seen="", **objects):
+def check(declared, live=None, *, policies=(), seen="enforced", **objects):
     target = cluster(*KINDS, seen=seen, deployments=[control_plane(**live)] if live else [], **objects)
     return format_findings(tenant_isolation.check(target, [control_plane(**declared), *policies]))
 
@@ -41,6 +41,7 @@ def check(declared, live=None, *, policies=(), seen="", **objects):
 def test_reports_whether_tenants_are_isolated():
     assert check({}) == Like("note: off: … → python -m engine config set tenantIsolation true…")
     assert check(ON) == check(ON, ON) == "ok: on"
+    assert check(ON, ON, seen="") == Like("note: on, but it is not known whether…")
     assert check(ON, ON, seen="ignored") == Like("note: not effective: … → install a network plugin…")
 
 

@@ -4,7 +4,7 @@ import socket
 import threading
 import time
 from types import SimpleNamespace
-from unittest.mock import MagicMock
+from unittest.mock import DEFAULT, MagicMock
 
 import pytest
 
@@ -36,20 +36,22 @@ async def test_hanging_dependency_does_not_block_others():
 
 @pytest.mark.virtual_clock
 @cases(
-    open=(None, 10, "ignored"),
-    closed=(TimeoutError, 10, "enforced"),
-    nobody_listens=(ConnectionRefusedError, 10, ""),
-    no_such_name=(socket.gaierror, 10, ""),
-    too_early=(None, 0, ""),
+    open=({5672: DEFAULT, 15672: DEFAULT}, 10, "ignored"),
+    dropped=({5672: DEFAULT, 15672: TimeoutError}, 10, "enforced"),
+    rejected=({5672: DEFAULT, 15672: ConnectionRefusedError}, 10, "enforced"),
+    nobody_listens=({5672: ConnectionRefusedError}, 10, ""),
+    unreachable=({5672: TimeoutError}, 10, ""),
+    no_such_name=({5672: socket.gaierror}, 10, ""),
+    too_early=({}, 0, ""),
 )
-def test_detects_network_policy_enforcement(error, seconds, seen, monkeypatch):
-    cursor, connect = MemoryScanCursor(), MagicMock(side_effect=error)
+def test_detects_network_policy_enforcement(ports, seconds, seen, monkeypatch):
+    cursor, connect = MemoryScanCursor(), MagicMock(side_effect=ports.values())
     check = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock())
     monkeypatch.setattr(socket, "create_connection", connect)
     time.sleep(seconds)
     assert (check.run_once(), cursor.position().last) == (bool(seen), seen)
-    assert [call.args[0] for call in connect.call_args_list] == [("rabbitmq.test", 15672)] * bool(seconds)
-    assert (check.next_interval() is None) == bool(seen), "it is tried again soon until something is known"
+    assert [call.args[0] for call in connect.call_args_list] == [("rabbitmq.test", port) for port in ports]
+    assert check.next_interval() == {"": 10, "ignored": 60, "enforced": None}[seen]
 
 
 @cases(

@@ -1,0 +1,63 @@
+"""`/status` and `kn-lambda env test` report whether the cluster enforces tenant isolation."""
+
+from dataclasses import replace
+
+import pytest
+
+from automation.background.network_policy_check import POLICIES
+from components.settings.tenants import TenantSettings
+from kn_lambda.commands.smoke_test import SmokeTest
+from kn_lambda.errors import Exit
+from service.app import create_app
+from tests.automation.tables import cases
+from tests.kn_lambda.cli_helpers import containing
+from tests.service.clients import settings_of_app
+from tests.service.rest_harness import bearer, client_of
+from tests.service.tenant_harness import ACME, TOKEN_FILE
+
+ISOLATED = {"tenants": TenantSettings(isolation=True), "closed_url": "http://127.0.0.1:9", "defaults": "v0.5"}
+
+
+@pytest.fixture
+def start(make):
+    """Starts a control plane whose check of the policies has stored a result."""
+
+    def start(result, **settings):
+        world = make()
+        world.reconfigure(**ISOLATED | settings)
+        cursor = world.turns[POLICIES]
+        cursor.advance(replace(cursor.position(), last=result))
+        world.write_tokens(*TOKEN_FILE)
+        world.app = create_app(world.automation, settings_of_app(api_tokens_file=world.tokens))
+        return world
+
+    return start
+
+
+@cases(
+    enforced=("enforced", {}, "enforced", Exit.DONE, "ok    network"),
+    ignored=("ignored", {}, "ignored", Exit.FAILED, "fail  network…enableNetworkPolicy…Auto Mode"),
+    earlier_defaults=("ignored", {"defaults": "v0.4"}, "ignored", Exit.DONE, "note  network…Auto Mode"),
+    unknown=("", {}, "unknown", Exit.DONE, "note  network…not known"),
+    no_longer_checked=("enforced", {"closed_url": ""}, "unknown", Exit.DONE, "note  network…not known"),
+    off=("ignored", {"tenants": TenantSettings()}, "off", Exit.DONE, "ok    logs"),
+)
+async def test_result_is_reported(result, settings, state, exit_code, text, start, terminal, monkeypatch):
+    for phase in ("plan", "deploy", "invoke", "send_event", "read_log"):  # tests/e2e runs these
+        monkeypatch.setattr(SmokeTest, phase, lambda _: "passed")
+    world = start(result, **settings)
+
+    status = await client_of(world).json("/status")
+    code, out, err = await (await terminal(world))("env test")
+
+    assert status["tenant_isolation"] == state
+    assert ("IsolationNotEnforced" in str(status["conditions"])) == (state == "ignored")
+    assert (code, out + err) == (exit_code, containing(text))
+    assert ("network" in out) == (state != "off")
+
+
+async def test_tenant_does_not_learn_that_it_is_not_isolated(start):
+    status = await client_of(start("ignored"), bearer(ACME)).json("/status")
+
+    assert status["tenant_isolation"] is None
+    assert "Isolation" not in str(status["conditions"])
