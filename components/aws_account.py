@@ -94,10 +94,12 @@ def _look_up_cluster(aws: AwsSettings, opts: pulumi.InvokeOptions) -> AwsSetting
     try:
         provider = iam.get_open_id_connect_provider(url=issuer, opts=opts)
     except Exception as error:
-        # Creating it needs a key: the next update would otherwise find the provider, and delete it.
+        # The provider belongs to the cluster, so a stack creates it only on request.
         raise _reject(
-            f"{subject}, but its OIDC provider was not found in IAM; to create it, set awsOidcIssuerUrl to "
-            f"{issuer}; to use EKS Pod Identity instead, set awsPodIdentity to true; the error was: {error}"
+            f"{subject}, but its OIDC provider was not found in IAM; to create it, run `eksctl utils "
+            f"associate-iam-oidc-provider --cluster {aws.eks_cluster} --region {aws.region} --approve`, or "
+            f"set awsOidcIssuerUrl to {issuer}; to use EKS Pod Identity instead, set awsPodIdentity to true; "
+            f"the error was: {error}"
         ) from None
     return replace(aws, account_id=account, oidc_provider_arn=provider.arn)
 

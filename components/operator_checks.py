@@ -14,6 +14,12 @@ from components.operator_releases import KNATIVE_OPERATOR, Operator
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client
 
+KNATIVE_USERS: Final = {
+    "KnativeServing": ("serving.knative.dev/v1", "Service"),
+    "KnativeEventing": ("eventing.knative.dev/v1", "Broker"),
+}
+"""The kind whose objects show that a part of Knative is in use."""
+
 _CRDS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _GUIDE: Final = "docs/operations/operators.md"
 _MAX_SHOWN: Final = 5
@@ -62,11 +68,28 @@ def check_unused(client: "Client", operator: Operator, is_own: Callable[[Manifes
     )
     if not users:
         return ""
-    more = f" and {len(users) - _MAX_SHOWN} more" if len(users) > _MAX_SHOWN else ""
     return (
-        f"cannot remove {operator.key}, because it is still used by {', '.join(users[:_MAX_SHOWN])}{more}; "
+        f"cannot remove {operator.key}, because it is still used by {_abbreviate(users)}; "
         "delete these objects first, or keep the operator: leave it in operators, and destroy with "
         f"--exclude '**-operators**'; see {_GUIDE}#remove-operators"
+    )
+
+
+def check_knative_unused(client: "Client", kind: str, namespace: str) -> str:
+    """Reject the removal of Knative Serving or Eventing while another namespace uses it."""
+    api_version, user_kind = KNATIVE_USERS[kind]
+    listed = _get(client, f"/apis/{api_version}/{user_kind.lower()}s") or {}
+    users = sorted(
+        f"{user_kind} {item['metadata']['namespace']}/{item['metadata']['name']}"
+        for item in listed.get("items", ())
+        if item["metadata"]["namespace"] != namespace
+    )
+    if not users:
+        return ""
+    return (
+        f"cannot remove {kind}, because it is still used by {_abbreviate(users)}; delete these objects "
+        "first, or keep Knative: revert any change that removes it, and destroy with "
+        f"--exclude '**-operators**' --exclude '**-backing-knative**'; see {_GUIDE}#remove-operators"
     )
 
 
@@ -103,6 +126,11 @@ def check_knative_step(client: "Client", api_version: str, kind: str, object_id:
         f"{kind} runs version {installed}, and cannot change to {target} in one step; set knativeVersion to "
         f"'1.{step}', run up, and continue one minor version at a time"
     )
+
+
+def _abbreviate(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_SHOWN} more" if len(names) > _MAX_SHOWN else ""
+    return ", ".join(names[:_MAX_SHOWN]) + more
 
 
 def _get(client: "Client", path: str) -> Manifest | None:

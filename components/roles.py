@@ -73,7 +73,8 @@ class Roles(BaseComponent):
                 f"{name}-oidc",
                 url=args.oidc_issuer_url,
                 client_id_lists=[manifests.AUDIENCE],
-                opts=self._child(),
+                # A cluster has one provider, which the roles of its add-ons and other stacks trust too.
+                opts=pulumi.ResourceOptions(parent=self, retain_on_delete=True),
             ).arn
         service = _Account("service", "builder", args.namespace, rbac.SERVICE_ACCOUNT)
         build = _Account("build", "kaniko", args.namespace, rbac.BUILD_ACCOUNT)

@@ -15,7 +15,6 @@ from engine.cli.exit_codes import CliError
 from engine.cli.main import report_error
 from engine.cli.project import find
 from installer.project import has_project
-from kn_lambda.scaffolding.environment_project import NEW_RABBITMQ_IMAGE
 
 
 def main(argv: Sequence[str]) -> int:
@@ -55,7 +54,6 @@ def _write(folder: Path, mirror: str) -> list[str]:
             *language_versions.IMAGES.values(),
             service_image.BASE_IMAGE,
             EXECUTOR_IMAGE,
-            NEW_RABBITMQ_IMAGE,
             scan.SCANNER_IMAGE,
             scan.DATABASE,
         }

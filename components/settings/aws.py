@@ -76,7 +76,8 @@ class AwsSettings(Group):
     oidc_issuer_url: str = setting(values.https_url, "")
     """The cluster's issuer of service account tokens.
 
-    Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider.
+    Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider. The whole cluster
+    shares it, so `destroy` keeps it. Omit the key when you install again.
     """
     pod_identity: bool | None = setting(values.flag, None)
     """Whether the stack creates its IAM roles for EKS Pod Identity, instead of for an OIDC provider.

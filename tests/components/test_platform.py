@@ -135,7 +135,7 @@ def test_custom_namespace_is_used_throughout():
 
 
 def test_warns_about_missing_aws_roles():
-    (of_defaults, of_both), (first, of_one) = (
+    (of_defaults, of_both, of_rabbitmq), (first, of_one, _) = (
         environment().warnings,
         environment_with("buildRoleArn").warnings,
     )
@@ -143,8 +143,8 @@ def test_warns_about_missing_aws_roles():
     assert first == of_defaults
     assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
     assert "or set serviceRoleArn to existing roles" in of_one
-    assert environment_with("awsOidcIssuerUrl").warnings == [of_defaults]
-    assert environment(**UNWATCHED, storageExpiry="true").warnings == [of_defaults]
+    assert environment_with("awsOidcIssuerUrl").warnings == [of_defaults, of_rabbitmq]
+    assert environment(**UNWATCHED, storageExpiry="true").warnings == [of_defaults, of_rabbitmq]
 
 
 def test_aws_environment_requires_sdk(monkeypatch):

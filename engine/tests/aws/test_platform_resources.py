@@ -31,7 +31,6 @@ def account_resources(cloud: Cloud) -> list[Any]:
         *(item["Name"] for item in cloud.call("s3", "list_buckets")["Buckets"]),
         *(item["repositoryName"] for item in cloud.call("ecr", "describe_repositories")["repositories"]),
         *(item["RoleName"] for item in cloud.call("iam", "list_roles")["Roles"]),
-        *cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"],
     ]
 
 
@@ -223,6 +222,7 @@ def test_destroy_requires_disabling_protection(cloud: Cloud) -> None:
     cloud.up(environment_program(storageProtect="false"))
     cloud.destroy()
 
+    assert len(cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]) == 1
     assert account_resources(cloud) == []
 
 
