@@ -173,7 +173,13 @@ def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> Serv
         architecture=args.functions.architecture,
         executor=builds.executor,
         deadline_seconds=builds.deadline_seconds,
+        uploads_sources=args.has_defaults("v0.5"),
     )
+
+
+def _select_image_architecture(args: PlatformSettings) -> str:
+    """Return the only architecture on which the control plane's image runs, or "" if that is not known."""
+    return args.functions.architecture if args.service.builds_image else ""
 
 
 def _service_base_image(args: PlatformSettings) -> str:
@@ -241,6 +247,7 @@ def service(
         environment=args.environment,
         capacity=capacity,
         image=args.service_image,
+        architecture=_select_image_architecture(args),
         priority_class=args.priority_class,
         wait_for_ready=args.installation.wait_for_ready,
         broker_name=naming.broker_name(args.environment),
@@ -417,6 +424,7 @@ def _amqp_program(
         "environment": args.environment,
         "defaults": args.defaults,
         "image": args.service_image,
+        "architecture": _select_image_architecture(args),
         "priority_class": args.priority_class,
         "wait_for_ready": args.installation.wait_for_ready,
         "replicas": capacity.dead_letter_pods,

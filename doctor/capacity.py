@@ -189,10 +189,10 @@ def _tolerates(toleration: Manifest, taint: Manifest) -> bool:
 def unschedulable_pods(pods: Iterable[Resources], nodes: Iterable[Resources]) -> list[Resources]:
     """Return the pods that do not fit on any node.
 
-    The largest pods are placed first, each on the node with the most free capacity.
+    The pods are placed in order, each on the node with the most free capacity, as the scheduler prefers.
     """
     remaining, unschedulable = list(nodes), []
-    for pod in sorted(pods, reverse=True):
+    for pod in pods:
         remaining.sort(reverse=True)
         node_index = next((index for index, node in enumerate(remaining) if node.can_fit(pod)), None)
         if node_index is None:
@@ -215,7 +215,8 @@ def has_node_autoscaler(cluster: Cluster) -> bool:
 def check_capacity(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the pods of the environment, Knative, the operators and one build fit on the nodes."""
     environment = [manifest for manifest in manifests if not read_annotation(manifest, OPERATOR)]
-    requests = [*pod_requests(environment), *pending_requests(cluster, manifests)]
+    # The build is placed after these pods, because it starts when they are already spread over the nodes.
+    requests = sorted([*pod_requests(environment), *pending_requests(cluster, manifests)], reverse=True)
     free = free_capacity(cluster, environment)
     tainted = {
         name: node

@@ -65,6 +65,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     warm_instances.SUBJECT: warm_instances.check,
     placement.SUBJECT: placement.check_placement,
     nodes.RUNTIME: nodes.check_runtime,
+    nodes.DOCKER_DESKTOP: nodes.check_docker_desktop,
     nodes.AUTOPILOT: nodes.check_autopilot,
     availability.DRAINS: availability.check_budgets,
     availability.DELIVERY: availability.check_delivery,

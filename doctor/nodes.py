@@ -1,4 +1,4 @@
-"""Checks for the restrictions of particular nodes: those with CRI-O, and those of GKE Autopilot."""
+"""Checks for the restrictions of particular nodes: CRI-O, Docker Desktop and GKE Autopilot."""
 
 import re
 import shlex
@@ -15,6 +15,7 @@ from doctor.network import find_manifest
 from kn_common.kubernetes_client.rest import ApiError
 
 RUNTIME: Final = "container runtime"
+DOCKER_DESKTOP: Final = "Docker Desktop"
 AUTOPILOT: Final = "GKE Autopilot"
 
 _STRICT_CRIO: Final = (1, 35)
@@ -59,6 +60,18 @@ def _needs_registry_entry(node: Manifest) -> bool:
 def _has_pulled_from(node: Manifest, registry: str) -> bool:
     names = (name for image in node["status"].get("images", ()) for name in image.get("names") or ())
     return any(name.startswith(f"{registry}/") for name in names)
+
+
+def check_docker_desktop(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Note that the nodes of Docker Desktop's kind provisioner may not reach the in-cluster registry."""
+    names = (node["metadata"]["name"] for node in cluster.nodes)
+    if find_manifest(manifests, "DaemonSet", FORWARDER) and "desktop-control-plane" in names:
+        yield Finding(
+            DOCKER_DESKTOP,
+            State.NOTE,
+            "its nodes pull through a mirror, which may not reach the in-cluster registry on localhost",
+            "if pods stay in ImagePullBackOff, create a cluster with kind or k3d instead",
+        )
 
 
 def check_autopilot(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:

@@ -109,6 +109,7 @@ class ImageBuild:
         }
         spec = {
             "restartPolicy": "Never",
+            "nodeSelector": self._declared["spec"]["template"]["spec"].get("nodeSelector", {}),
             "serviceAccountName": SERVICE_ACCOUNT,
             **NO_API_ACCESS,
             "containers": [container],

@@ -80,17 +80,17 @@ def test_kind_job_ignores_the_settings_of_the_user(tmp_path, monkeypatch):
     assert output == f"{tmp_path}/kubeconfig {tmp_path.as_uri()} {tmp_path}/config\n"
 
 
-def test_kind_job_retries_only_webhook_errors_and_deletes_its_cluster(tmp_path):
-    installation, commands, errors = Installation(tmp_path), [], ["failed calling webhook", "forbidden"]
+def test_kind_job_stops_if_the_doctor_fails_and_deletes_its_cluster(tmp_path):
+    installation, commands = Installation(tmp_path), []
 
     def run(*command):
         commands.append(command)
-        if command[0] == "pulumi":
-            raise subprocess.CalledProcessError(1, command, errors.pop(0), "")
+        if "doctor" in command:
+            raise subprocess.CalledProcessError(1, command)
 
     installation.run = run
     with pytest.raises(subprocess.CalledProcessError), installation.create_cluster():
         installation.deploy_stack()
 
-    assert not errors
+    assert "pulumi" not in [command[0] for command in commands]
     assert commands[-1] == ("kind", "delete", "cluster", f"--name={installation.cluster_name}")

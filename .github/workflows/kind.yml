@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   kind:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-24.04 # needs four CPUs, so a private repository needs a larger runner
     timeout-minutes: 75 # longer than the test's own timeout, which prints the cluster's state
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -77,6 +77,8 @@ class ServiceImageArgs:
     architecture: str = ""
     executor: Compute = EXECUTOR_COMPUTE
     deadline_seconds: int = 1800
+    uploads_sources: bool = False
+    """Whether a hook writes the sources into their ConfigMaps, which keeps them out of the stack's state."""
 
 
 def name_build(source_hash: str) -> str:
@@ -125,8 +127,9 @@ def job(args: ServiceImageArgs, name: str, image: "pulumi.Input[str]", parts: Se
         ],
     }
     spec = {
-        "backoffLimit": 1,
-        "podFailurePolicy": kaniko.POD_FAILURE_POLICY,
+        # No podFailurePolicy: Pulumi's plugin keeps waiting for a Job that such a policy has failed. Retries
+        # also help a first pod that started before its IAM role was usable.
+        "backoffLimit": 2,
         "activeDeadlineSeconds": args.deadline_seconds,
         "template": {
             "metadata": {"labels": platform_labels(IMAGE_BUILD), "annotations": NO_EVICTION},

@@ -80,6 +80,7 @@ class FunctionSettings(Group):
     architecture: str = setting(values.choice(*ARCHITECTURES), "", variable="FUNCTION_ARCHITECTURE")
     """CPU architecture of the nodes that run builds and functions, for clusters with both architectures.
 
+    If the stack builds the control plane's image, the platform's own pods run there too.
     A change applies from each function's next build. With `knativeManaged: false`, set
     `kubernetes.podspec-nodeselector: enabled` in Knative's `config-features`.
 

@@ -46,8 +46,7 @@ class OperatorSettings(Group):
     """Highest CPU request of each controller and webhook of Knative and of the stack's operators.
 
     Their releases request up to 300 millicores each, but they are idle in a small environment. The key does
-    not affect Knative's activator and gateway, which carry requests. `kn-lambda env up` sets it to 50 for a
-    new `dev` environment.
+    not affect Knative's activator and gateway, which carry requests.
 
     Default: the requests of the releases.
     """

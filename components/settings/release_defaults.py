@@ -50,9 +50,12 @@ _V0_4: Final = {
     "waitForReady": "true",
 }
 
+_DEV_REQUESTS: Final = {"buildRequestsMillicores": "100", "operatorsRequestsMillicores": "50"}
+"""Only for `dev`, which then fits two nodes with two CPUs each, together with one build."""
+
 RELEASE_DEFAULTS: Final[Mapping[str, Mapping[str, str]]] = {
     "v0.4": _V0_4,
-    "v0.5": _V0_4 | {"knativeInactiveRevisions": "0"},
+    "v0.5": _V0_4 | _DEV_REQUESTS | {"knativeInactiveRevisions": "0"},
 }
 """Values by release and key, oldest release first. The `v` keeps YAML from reading 0.10 as 0.1."""
 
@@ -74,4 +77,6 @@ def select_defaults(texts: Mapping[str, Any]) -> dict[str, str]:
         row.pop("eventingSharedTriggers", None)  # They need RabbitMQ.
     if texts.get("knativeManaged") == "false" or texts.get("environment", "").lower() == "local":
         row.pop("tenantFailoverSeconds", None)  # By default, Knative rejects tolerations.
+    if texts.get("environment", "").lower() != "dev":
+        row = {key: value for key, value in row.items() if key not in _DEV_REQUESTS}
     return row

@@ -17,7 +17,6 @@ settings = PlatformSettings.parse(
         "environment": "dev",
         "defaults": "v0.5",
         "eventingDelivery": "amqp",  # Triggers are not highly available.
-        "rabbitmqImage": "docker.io/library/rabbitmq:4.3.6-management",
         "awsAccountId": account,
         "awsRegion": aws.config.region,
         "awsNameSuffix": account,

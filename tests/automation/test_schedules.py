@@ -146,6 +146,15 @@ def test_cron_jobs_follow_the_control_planes_image(amqp):
     assert sender(amqp)["image"] == "registry.test/service:next"
 
 
+def test_cron_jobs_follow_the_architecture_of_that_image(amqp):
+    deploy(amqp)
+    functions = replace(amqp.settings.functions, architecture="arm64")
+    amqp.reconfigure(monitor_image="registry.test/service:arm", functions=functions)
+    amqp.cleanup.run_once()
+    pod = amqp.cluster.the("CronJob")["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    assert pod["nodeSelector"] == {"kubernetes.io/arch": "arm64"}
+
+
 def test_cron_jobs_of_isolated_tenants_still_send_to_the_consumer(amqp):
     amqp.reconfigure(tenants=TenantSettings(isolation=True))
     deploy(amqp)

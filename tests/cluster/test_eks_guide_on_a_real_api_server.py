@@ -1,32 +1,37 @@
 """Runs the EKS guide and the EKS example with Pulumi's CLI, language host and Kubernetes plugin.
 
-These parts differ from a user's installation:
+The guide also runs with the standalone engine. These parts differ from a user's installation:
 
 - moto replaces AWS, and the standalone engine's AWS provider is served in place of Pulumi's plugin.
 - The cluster is a real API server, with stand-ins for the node and for the operators' controllers.
 - `operatorsMirror` names a folder with small release files.
-- The state backend is a folder, and the CLI writes the state only at the end of an update.
+- The state backend is a folder. Except in the guide's `up`, the CLI writes it only at the end of an update.
 - The commands in SUBSTITUTIONS are replaced.
 """
 
 import base64
 import contextlib
+import functools
+import io
 import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+import tarfile
 
 import pytest
 import yaml
 from pulumi.runtime.proto import provider_pb2
 
+from components.operator_releases import NEW_RABBITMQ_IMAGE
+from components.service_sources import read_sources
 from engine.aws import AwsProviders
 from tests.cluster.release_mirror import make_deployment
 from tests.cluster.server import collection_of, path_of
 from tests.cluster.stand_ins import IMAGE_DIGEST
-from tests.components.eks_account import REGION, connect, list_names, run_account
+from tests.components.eks_account import CLUSTER, REGION, connect, list_names, run_account
 from tests.components.pulumi_mocks import ROOT
 from tests.contract.plugin import Servicer, serve_plugin
 from tests.on_the_path import needs
@@ -34,14 +39,22 @@ from tests.on_the_path import needs
 pytestmark = [
     pytest.mark.cluster,
     pytest.mark.timeout(1500),
-    needs("pulumi", "pulumi-resource-kubernetes", "kubectl"),
+    needs("kubectl"),
 ]
+needs_pulumi = needs("pulumi", "pulumi-resource-kubernetes")
 
 NAMESPACE = "knative-lambda-dev"
+KEEP_CHECKPOINTS = "PULUMI_SKIP_CHECKPOINTS=false PULUMI_DIY_BACKEND_RETAIN_CHECKPOINTS=true"
 SUBSTITUTIONS = {
+    # The fixtures provide the cluster. tests/components validates the file.
+    "eksctl create cluster --config-file": "test -f",
+    "eksctl delete cluster --wait --disable-nodegroup-eviction --config-file": "test -f",
+    "destroy --run-program\n": "destroy --run-program --yes --skip-preview\n",
+    "--preserve-config\n": "--preserve-config --yes\n",
     # The plugins are not downloaded, and this virtualenv has the same pinned packages.
     "pulumi install\n": f"ln -s {sys.prefix} .venv\n",
-    "pulumi up\n": 'pulumi up --yes --config operatorsMirror="$MIRROR"\n',
+    "stack init dev\n": 'stack init dev\npulumi config set --plaintext operatorsMirror "$MIRROR"\n',
+    "pulumi up\n": f"{KEEP_CHECKPOINTS} pulumi up --yes\n",
     # Nothing runs in the stand-ins' pods, so this command only parses its flags.
     "env test --context dev\n": "env test --context dev --help\n",
 }
@@ -85,8 +98,8 @@ def shell(oidc_provider, empty_cluster, operators_mirror, tmp_path):
         "PYTHONPATH": str(ROOT),
     }
 
-    def run(folder, script, fails=False):
-        command = ["bash", "-eo", "pipefail", "-c", script]
+    def run(folder, script, fails=False, cli="pulumi"):
+        command = ["bash", "-eo", "pipefail", "-c", f'pulumi() {{ command {cli} "$@"; }}\n{script}']
         done = subprocess.run(command, cwd=folder, env=env, input="", capture_output=True, text=True)
         assert bool(done.returncode) == fails, done.stdout + done.stderr
         return done.stdout
@@ -94,19 +107,45 @@ def shell(oidc_provider, empty_cluster, operators_mirror, tmp_path):
     return run
 
 
-def test_guide_installs_the_platform(shell, empty_cluster, oidc_provider, tmp_path):
+def read_guide():
+    """Return the commands that install the platform, and those that remove everything."""
+    guide = (ROOT / "docs/get-started/install-with-pulumi.md").read_text()
+    for command, substitute in SUBSTITUTIONS.items():
+        assert guide.count(command) == 1, command
+        guide = guide.replace(command, substitute)
+    scripts = re.findall(r"(?s)```sh\n(.*?)```", guide)
+    return scripts[0], scripts[-1]
+
+
+def read_uploaded_sources(cluster):
+    """Return the files that the image's Job mounts."""
+    (job,) = cluster.call(f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs")["items"]
+    archive = b""
+    for source in job["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]:
+        config_map = cluster.call(f"/api/v1/namespaces/{NAMESPACE}/configmaps/{source['configMap']['name']}")
+        archive += base64.b64decode(config_map["binaryData"]["part"])
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        return {entry.name: files.extractfile(entry).read() for entry in files}
+
+
+@pytest.mark.parametrize("cli", [pytest.param("pulumi", marks=needs_pulumi), "python -m engine"])
+def test_guide_installs_the_platform(cli, shell, empty_cluster, oidc_provider, tmp_path):
     project = shutil.copytree(ROOT / "stacks", tmp_path / "clone" / "stacks").parent
     for name in ("Pulumi.yaml", "__main__.py"):
         shutil.copy(ROOT / name, project)
-    script = re.search(
-        r"(?s)```sh\n(.*?)```", (ROOT / "docs/get-started/install-with-pulumi.md").read_text()
-    )[1]
-    for command, substitute in SUBSTITUTIONS.items():
-        assert script.count(command) == 1
-        script = script.replace(command, substitute)
+    shell = functools.partial(shell, cli=cli)
+    installation, removal = read_guide()
 
-    printed = shell(project, script)
+    printed = shell(project, installation)
 
+    sizes = [path.stat().st_size for path in tmp_path.glob(".pulumi/stacks/*/dev.json.[0-9]*")]
+    sys.stdout.write(f"{len(sizes)} checkpoints of up to {max(sizes):,} bytes, {sum(sizes):,} in total\n")
+    assert max(sizes) < 6_000_000, "the image's sources alone would take more"
+    assert read_uploaded_sources(empty_cluster) == read_sources()
+    assert "rabbitmqImage" not in printed
+    assert NEW_RABBITMQ_IMAGE in str(
+        empty_cluster.call("/apis/apps/v1/namespaces/rabbitmq-system/deployments")
+    )
     outputs = json.loads(shell(project, "pulumi stack output --json --show-secrets"))
     core = f"/api/v1/namespaces/{NAMESPACE}"
     (tokens,) = empty_cluster.call(f"{core}/secrets/knative-lambda-api-tokens")["data"].values()
@@ -125,15 +164,17 @@ def test_guide_installs_the_platform(shell, empty_cluster, oidc_provider, tmp_pa
     assert len(empty_cluster.call("/apis/eventing.knative.dev/v1/triggers")["items"]) == 4
 
     shell(project, "pulumi up --yes --skip-preview --expect-no-changes")
-    shell(project, "pulumi destroy --run-program --yes --skip-preview")
+    shell(project, "pulumi config set awsEksCluster typo")
+    mistyped = shell(project, "pulumi preview 2>&1", fails=True)
+    assert "awsEksCluster is 'typo'" in mistyped
+    assert "Traceback" not in mistyped
+    shell(project, f"pulumi config set awsEksCluster {CLUSTER}\n{removal}")
 
     assert not list_names()
     assert not empty_cluster.exists(core)
-    mistyped = shell(project, "pulumi preview --config awsEksCluster=typo", fails=True)
-    assert "awsEksCluster is 'typo'" in mistyped
-    assert "Traceback" not in mistyped
 
 
+@needs_pulumi
 def test_example_composes_a_cluster_the_platform_and_a_function(
     shell, empty_cluster, oidc_provider, tmp_path
 ):

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from components.manifests.operator_objects import CRD
 from components.operator_releases import INSTALLABLE
 from doctor.command import main as doctor_main
 from engine.cli import main as engine_main
+from kn_common.kubernetes_client.retries import Retries
 from tests.cluster.faulty_proxy import run_faulty_proxy
 from tests.cluster.release_mirror import list_release_objects, make_object, write_mirror
 from tests.cluster.server import collection_of, path_of
@@ -138,6 +140,47 @@ def test_installs_and_removes_environment(project, empty_cluster):
     project.run("destroy --yes --skip-preview")
     assert list_names(empty_cluster, DEPLOYMENTS) == []
     assert "rabbitmqclusters.rabbitmq.com" in list_names(empty_cluster, CRDS)
+
+
+def test_waits_for_webhook_and_keeps_knative_that_others_use(project, empty_cluster, nobody, monkeypatch):
+    rule = {"apiGroups": ["rabbitmq.com"], "apiVersions": ["*"], "resources": ["rabbitmqclusters"]}
+    webhook = {
+        "name": "late.rabbitmq.test",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "clientConfig": {"url": nobody.replace("http:", "https:")},
+        "rules": [rule | {"operations": ["CREATE"]}],
+    }
+    late = make_object(
+        "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "late", webhooks=[webhook]
+    )
+    empty_cluster.call(collection_of(late), late)
+    retry = Retries.after_error_response
+
+    def give_up(retries, status, headers, reason=""):
+        """Fail the step as Pulumi's plugin does, and let the next attempt succeed."""
+        if "late.rabbitmq.test" not in reason:
+            return retry(retries, status, headers, reason)
+        empty_cluster.delete(path_of(late))
+        return False
+
+    monkeypatch.setattr(Retries, "after_error_response", give_up)
+    keys = {"defaults": "v0.5", "operators": "all", "eventingDelivery": "amqp"}
+    project.configure(**keys)
+    assert "retrying create due to on-error hook" in project.run(UP)
+
+    for name in ("default/shop", "knative-lambda-dev/own"):
+        service = make_object("serving.knative.dev/v1", "Service", name, spec={})
+        empty_cluster.call(collection_of(service), service)
+    project.configure(**keys, knativeManaged="false")
+    assert "still used by Service default/shop;" in project.run("preview", fails=True)
+    project.configure(**keys)
+    output = project.run("destroy --yes", fails=True)
+    assert "cannot remove KnativeServing, because it is still used by Service default/shop;" in output
+
+    project.run("destroy --yes " + re.search("destroy with (.*?);", output)[1].replace("'", ""))
+    assert empty_cluster.exists(SERVING)
+    assert not empty_cluster.exists("/api/v1/namespaces/knative-lambda-dev")
 
 
 def test_preview_rejects_missing_and_existing_operators(project, empty_cluster):

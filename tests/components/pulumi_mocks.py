@@ -103,7 +103,7 @@ class Declared(MockMonitor):
 
 
 sdk_shortcuts.install(Declared)
-HOOKS = SimpleNamespace(register_resource_hook=lambda hook: None)
+HOOKS = SimpleNamespace(register_resource_hook=lambda hook: None, register_error_hook=lambda hook: None)
 """No hook is called because nothing changes. The SDK would start a server for each hook."""
 
 

@@ -1,11 +1,11 @@
-"""Tests the checks for CRI-O and GKE Autopilot."""
+"""Tests the checks for CRI-O, Docker Desktop and GKE Autopilot."""
 
 import subprocess
 import tomllib
 
 from components.manifests.operator_objects import OPERATOR
 from components.manifests.stores import StoresArgs, forwarder
-from doctor.nodes import check_autopilot, check_runtime
+from doctor.nodes import check_autopilot, check_docker_desktop, check_runtime
 from kn_common.kubernetes_client.rest import ApiError
 from tests.automation.tables import cases
 from tests.doctor.test_checks import cluster, format_findings, make_object
@@ -66,3 +66,10 @@ def test_autopilot_is_detected_with_a_dry_run(error, manifests, expected):
     live.client.create = create
 
     assert format_findings(check_autopilot(live, manifests)) == Like(expected)
+
+
+@cases(("desktop", [FORWARDER], ["note"]), ("desktop", [], []), ("kind", [FORWARDER], []))
+def test_docker_desktop_may_not_reach_the_registry(name, manifests, states):
+    live = cluster(nodes=[make_object(f"/{name}-control-plane")])
+
+    assert [finding.state for finding in check_docker_desktop(live, manifests)] == states

@@ -15,6 +15,7 @@ IMAGE = f"registry.test/builder:1@sha256:{'a' * 64}"
 JOB = "/apis/batch/v1/namespaces/own/jobs/build"
 POD = "/api/v1/namespaces/own/pods/check"
 DEPLOYMENT = "/apis/apps/v1/namespaces/own/deployments/knative-lambda-builder"
+SPEC = {"template": {"spec": {"nodeSelector": {"kubernetes.io/arch": "arm64"}}}}
 RESOURCES = [
     {"urn": "image", "type": "knative-lambda:components:ServiceImage", "outputs": {"image": IMAGE}},
     {
@@ -22,7 +23,7 @@ RESOURCES = [
         "type": "kubernetes:batch/v1:Job",
         "parent": "image",
         "id": "own/build",
-        "inputs": {"spec": 1},
+        "inputs": {"spec": SPEC},
     },
 ]
 
@@ -73,6 +74,7 @@ def test_image_is_lost_if_a_node_cannot_pull_it(last_status, error):
 
     (container,) = client.pods[0]["spec"]["containers"]
     assert (container["image"], container["imagePullPolicy"]) == (IMAGE, "Always")
+    assert client.pods[0]["spec"]["nodeSelector"] == {"kubernetes.io/arch": "arm64"}
     assert POD not in client.statuses
 
 
@@ -95,7 +97,7 @@ def test_running_build_is_kept_only_if_it_is_still_declared():
     build = find_build(client)
 
     assert build.is_running()
-    assert [build.is_declared_in([{"kind": "Job", "spec": spec}]) for spec in (1, 2)] == [True, False]
+    assert [build.is_declared_in([{"kind": "Job", "spec": spec}]) for spec in (SPEC, {})] == [True, False]
     build.wait(sleep=lambda _: None)
     assert client.statuses[JOB] == [{"succeeded": 1}]
 

@@ -1,8 +1,9 @@
-"""What the first `env up` requests on an empty cluster, with the real requests of the operators."""
+"""What the first update requests on an empty cluster, with the real requests of the operators."""
 
 import pytest
 
 from components.operator_releases import INSTALLABLE
+from components.settings.aws import EKS_DEFAULTS
 from doctor.capacity import ZERO, check_capacity, pending_requests, pod_requests
 from doctor.finding import State
 from installer.choices import choose_configuration
@@ -31,17 +32,37 @@ def mirror(tmp_path_factory):
 
 
 @pytest.fixture
-def list_manifests(mirror, tmp_path, monkeypatch):
+def declare_manifests(mirror, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)  # for the lock file
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
 
     def declare(**keys):
-        keys |= {choice.key: choice.value for choice in choose_configuration("dev", keys, cluster())}
-        declared = environment(**keys, awsAccountId="", operatorsMirror=str(mirror))
+        declared = environment(**keys, operatorsMirror=str(mirror))
         names = [name for name, request in declared.requests.items() if not request.type.endswith("Patch")]
         return [manifest for manifest in map(declared.inputs, names) if "apiVersion" in manifest]
 
     return declare
+
+
+@pytest.fixture
+def list_manifests(declare_manifests):
+    def declare(**keys):
+        keys |= {choice.key: choice.value for choice in choose_configuration("dev", keys, cluster())}
+        return declare_manifests(**keys, awsAccountId="")
+
+    return declare
+
+
+@pytest.mark.parametrize(
+    ("keys", "state"), [({}, State.OK), ({"buildRequestsMillicores": "500"}, State.MISSING)]
+)
+def test_only_the_default_build_fits_the_default_nodes_of_eksctl(declare_manifests, keys, state):
+    """The larger build would fit if it came first. Each m5.large has 1930m, of which add-ons take 440m."""
+    eks = cluster(nodes=[node(name, cpu="1490m", pods=23) for name in "ab"])
+
+    (finding,) = check_capacity(eks, declare_manifests(defaults="v0.5", **EKS_DEFAULTS, **keys))
+
+    assert finding.state == state, finding.found
 
 
 def test_default_with_one_build_fits_kind_with_four_cpus(list_manifests):

@@ -9,20 +9,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from tests.waiting import eventually
-
 NODE_IMAGE = "kindest/node:v1.34.3@sha256:08497ee19eace7b4b5348db5c6a1591d7752b164530a36f855cb0f2bdcbadd48"
 NAMESPACE = "knative-lambda-dev"
 STACK_KEYS = {
     "operators": "all",
     "stores": "cluster",
     "observabilityEnabled": "false",
-    # Smaller requests leave room for builds and functions on a node with four CPUs.
-    "operatorsRequestsMillicores": "20",
-    "buildRequestsMillicores": "100",
 }
 _USER_SETTING_PREFIXES = ("AWS_", "KIND_", "KN_LAMBDA_", "KUBE", "PULUMI_")
-_WEBHOOK_RETRY_SECONDS = 1800
 
 
 class Installation:
@@ -88,18 +82,9 @@ class Installation:
         self.run("kn-lambda", "context", "use", "kind")
 
     def deploy_stack(self) -> None:
-        """Run `pulumi up`. As the guide says, repeat it if an operator's webhook did not serve yet."""
-
-        def try_update() -> bool:
-            try:
-                self.run("pulumi", "up", "--yes")
-            except subprocess.CalledProcessError as error:
-                if "failed calling webhook" not in error.stdout + error.stderr:
-                    raise
-                return False
-            return True
-
-        eventually(try_update, _WEBHOOK_RETRY_SECONDS)
+        """Run `pulumi up`, unless the doctor rejects the cluster, for example because it is too small."""
+        self.run("kn-lambda", "env", "doctor")
+        self.run("pulumi", "up", "--yes")
 
     def _print_cluster_state(self) -> None:
         for arguments in (

@@ -1,0 +1,24 @@
+# An EKS cluster for a dev environment. See docs/get-started/install-with-pulumi.md.
+apiVersion: eksctl.io/v1alpha5
+kind: ClusterConfig
+metadata:
+  name: my-cluster
+  region: eu-west-1
+  version: "1.34" # the oldest that the pinned Knative supports
+autoModeConfig:
+  enabled: false # Auto Mode has other settings for volumes and network policies
+iam:
+  withOIDC: true # pods assume the stack's IAM roles through this provider
+managedNodeGroups:
+  - name: platform
+    instanceType: m5.large
+    desiredCapacity: 3 # two hold the platform and one build, and the third adds room for functions
+    privateNetworking: true
+    disablePodIMDS: true # functions must not get the node's credentials
+addons:
+  - name: vpc-cni
+    configurationValues: '{"enableNetworkPolicy": "true"}' # tenant isolation depends on it
+  - name: aws-ebs-csi-driver # for RabbitMQ's volume
+    configurationValues: '{"defaultStorageClass": {"enabled": true}}'
+    wellKnownPolicies:
+      ebsCSIController: true

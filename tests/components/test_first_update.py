@@ -1,0 +1,104 @@
+"""What a first `pulumi up` needs: a suitable cluster, an image that runs, and patience with webhooks."""
+
+import json
+import time
+from types import SimpleNamespace
+
+import jsonschema
+import pulumi
+import pytest
+import yaml
+
+from components.operator_releases import NEW_RABBITMQ_IMAGE, OPERATORS
+from components.webhook_retries import wait_for_webhooks
+from tests.components.eks_account import CLUSTER, REGION
+from tests.components.examples import UNWATCHED
+from tests.components.pulumi_mocks import ROOT, environment, parse
+from tests.knative.programs import Module
+from tests.on_the_path import needs
+
+EKSCTL = Module("github.com/weaveworks/eksctl", "v0.230.0")
+CLUSTER_CONFIG = yaml.safe_load((ROOT / "stacks/eksctl.yaml").read_text())
+ON_ARM = UNWATCHED | {"defaults": "v0.5", "eventingDelivery": "amqp", "functionArchitecture": "arm64"}
+
+
+@pytest.mark.long
+@pytest.mark.downloads
+@needs("go")
+def test_cluster_matches_the_schema_of_eksctl():
+    schema = json.loads((EKSCTL.download() / "pkg/apis/eksctl.io/v1alpha5/assets/schema.json").read_text())
+    validator = jsonschema.Draft7Validator(schema)
+
+    validator.validate(CLUSTER_CONFIG)
+    assert not validator.is_valid(CLUSTER_CONFIG | {"iam": {"withOidc": True}})
+
+
+def test_cluster_meets_the_requirements():
+    metadata = CLUSTER_CONFIG["metadata"]
+    addons = {addon["name"]: json.loads(addon["configurationValues"]) for addon in CLUSTER_CONFIG["addons"]}
+
+    assert (metadata["name"], metadata["region"]) == (CLUSTER, REGION)
+    assert int(metadata["version"].removeprefix("1.")) >= max(operator.kubernetes for operator in OPERATORS)
+    assert CLUSTER_CONFIG["iam"]["withOIDC"]
+    assert addons["vpc-cni"]["enableNetworkPolicy"] == "true"
+    assert addons["aws-ebs-csi-driver"]["defaultStorageClass"]["enabled"]
+
+
+@pytest.mark.parametrize(
+    ("name", "defaults", "millicores"),
+    [("dev", "v0.5", (100, 50)), ("dev", "v0.4", (500, None)), ("prd", "v0.5", (500, None))],
+)
+def test_only_a_new_dev_has_smaller_requests(name, defaults, millicores):
+    settings = parse(environment=name, defaults=defaults)
+
+    assert (
+        settings.builds.requests_millicores,
+        settings.operators.operators_requests_millicores,
+    ) == millicores
+
+
+def test_image_job_fails_only_for_reasons_that_pulumi_notices():
+    spec = environment(**ON_ARM)["image-job"]["spec"]
+
+    assert (spec["backoffLimit"], spec.get("podFailurePolicy")) == (2, None)
+
+
+@pytest.mark.parametrize(
+    ("keys", "selector"), [({}, {"kubernetes.io/arch": "arm64"}), ({"serviceImageBuild": "false"}, None)]
+)
+def test_built_image_runs_only_on_its_architecture(keys, selector):
+    pods = map(environment(**ON_ARM | keys).pod, ("service", "consumer", "dead-letters"))
+
+    assert [pod.get("nodeSelector") for pod in pods] == [selector] * 3
+
+
+def test_warns_if_another_operator_chooses_the_version_of_rabbitmq():
+    (warning,) = (text for text in environment(**ON_ARM).warnings if "rabbitmqImage" in text)
+
+    assert f"in a new stack, set it to {NEW_RABBITMQ_IMAGE}" in warning
+
+
+def test_every_kubernetes_object_waits_for_webhooks():
+    requests = environment(**ON_ARM).requests.values()
+
+    hooks = {tuple(request.hooks.on_error) for request in requests if request.type.startswith("kubernetes:")}
+
+    assert hooks == {("platform waits for webhooks",)}
+
+
+@pytest.mark.virtual_clock
+@pytest.mark.parametrize(
+    ("error", "is_preview", "seconds"),
+    [("failed calling webhook", False, 180), ("failed calling webhook", True, 0), ("denied", False, 0)],
+)
+async def test_wait_for_a_webhook_ends(error, is_preview, seconds, monkeypatch):
+    callbacks = []
+    monkeypatch.setattr(pulumi, "ErrorHook", lambda name, callback: callbacks.append(callback))
+    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)
+    wait_for_webhooks("platform")
+    started_at = time.monotonic()
+
+    while await callbacks[0](SimpleNamespace(urn="queue", errors=[error])):
+        pass
+
+    assert time.monotonic() - started_at == pytest.approx(seconds, abs=6 if seconds else 1)
