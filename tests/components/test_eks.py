@@ -14,6 +14,7 @@ from doctor.stack import Stack
 from engine.cli import main as run_engine
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
+from tests.cluster.release_mirror import write_mirror
 from tests.components.eks_account import CLUSTER, REGION, connect, create_cluster, list_names, run_account
 from tests.components.examples import ACCOUNT
 from tests.components.pulumi_mocks import ROOT, name_of
@@ -21,7 +22,13 @@ from tests.releases import extract_release
 
 ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
+NEW_PERMISSIONS = {
+    "platform-access-service-role": "update",
+    "platform-admission-pods-policy": "create",
+    "platform-admission-pods-binding": "create",
+}
 CORRECTIONS = {
+    **NEW_PERMISSIONS,
     "platform-observability-rules": "update",  # new alerts
     **{
         f"platform-observability-{key}-dashboard": "create-replacement"  # as for any change of a ConfigMap
@@ -42,6 +49,19 @@ CORRECTIONS = {
     for pods in ("broker-ingress", "builds", "dead-letters", "dispatchers", "service", "source")
 }
 """What an upgrade changes in a stack whose configuration stays the same."""
+CLUSTER_OPERATOR = "rabbitmq-cluster-operator-Deployment/rabbitmq-system/rabbitmq-cluster-operator"
+CORRECTIONS_SINCE_0_4 = {
+    **NEW_PERMISSIONS,
+    "platform-image-job": "create-replacement",  # every release builds its image
+    "platform-service-deployment": "update",
+    "platform-dead-letters-deployment": "update",
+    f"platform-operators-{CLUSTER_OPERATOR}": "update",  # the image of new clusters
+}
+WITH_CONSUMER_AND_ALERTS = {
+    "platform-consumer-deployment": "update",
+    "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
+    "platform-observability-rules": "update",
+}
 
 
 class Project:
@@ -160,6 +180,10 @@ def test_two_stacks_fit_in_one_account(project, oidc_provider, tmp_path, capfd):
     assert second.list_used_names() | {"own-name"} < second_names
     assert len(connect("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
 
+    second.run("destroy", "--yes", "--skip-preview")
+    assert list_names() == first_names
+    assert len(connect("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
+
 
 @pytest.mark.long
 def test_aws_stack_of_the_previous_release_keeps_its_names(project, previous_release, oidc_provider):
@@ -188,3 +212,27 @@ def test_adopting_the_defaults_keeps_volumes_and_rabbitmq(project, previous_rele
 
     assert project.list_stateful() == stateful
     assert sum("PersistentVolumeClaim" in urn for urn in stateful) == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("keys", "corrections"),
+    [
+        ({"awsEksCluster": CLUSTER}, {}),
+        ({"stores": "cluster", "operators": "all", "eventingDelivery": "amqp"}, WITH_CONSUMER_AND_ALERTS),
+    ],
+    ids=["eks", "in-cluster"],
+)
+def test_unchanged_stack_of_0_4_gets_only_corrections(project, tmp_path, keys, corrections):
+    keys = keys | {"operatorsMirror": str(write_mirror(tmp_path / "mirror"))}
+    deploy_with(extract_release("da19005a", tmp_path / "release"), project.configure(**keys, defaults="v0.4"))
+    stateful = project.list_stateful()
+
+    steps = {name: op for name, op in project.preview().items() if "-image-source-" not in name}
+
+    assert steps == CORRECTIONS_SINCE_0_4 | corrections
+    for defaults in ("v0.4", "v0.5"):
+        project.configure(**keys, defaults=defaults).up()
+        assert (project.list_stateful(), project.preview()) == (stateful, {})
+    sources = [item["inputs"] for item in project.list_resources() if "-image-source-" in item["urn"]]
+    assert {"binaryData" in config_map for config_map in sources} == {True}, "no hook can fill a file"

@@ -31,10 +31,10 @@ LETTER = {
 }
 
 
-def spawn(module, environment):
+def spawn(module, environment, code=ROOT):
     """Start a program as its container does."""
     options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    return subprocess.Popen([sys.executable, "-m", module], cwd=ROOT, env=environment, **options)
+    return subprocess.Popen([sys.executable, "-m", module], cwd=code, env=environment, **options)
 
 
 class Forked:

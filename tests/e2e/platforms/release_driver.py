@@ -1,6 +1,6 @@
 """Runs a part of the platform with the code of the release in PYTHONPATH: `release_driver.py COMMAND DATA`.
 
-It uses only names that both 0.3.0 and the current release have.
+It uses only names that all releases since 0.3.0 have.
 """
 
 import asyncio
@@ -29,6 +29,7 @@ BUCKETS = [SOURCE_BUCKET, CONTEXT_BUCKET]
 VARIABLES = {
     "GATE_RULES": json.dumps([{"name": "review", "when": {"functions": ["acme/gated"]}}]),
     "TENANT_QUOTAS": json.dumps({"*": {"functions": 20}, "small": {"functions": 1}}),
+    **json.loads(os.environ.get("SERVICE_VARIABLES", "{}")),
 }
 
 

@@ -5,6 +5,7 @@ Each release runs its own local platform and CLI, on the same data folder.
 
 import contextlib
 import datetime
+import json
 import os
 import re
 import shlex
@@ -12,7 +13,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
@@ -92,6 +93,8 @@ class Release:
     work: Path
     url: str = ""
     token: str = ""
+    variables: dict = field(default_factory=dict)
+    """Additional variables of the control plane."""
 
     @property
     def data(self):
@@ -103,7 +106,10 @@ class Release:
         line = with_parent_death_signal(
             [sys.executable, DRIVER, command, str(self.data), *arguments], signal.SIGTERM
         )
-        variables = os.environ | {"PYTHONPATH": str(self.code)}
+        variables = os.environ | {
+            "PYTHONPATH": str(self.code),
+            "SERVICE_VARIABLES": json.dumps(self.variables),
+        }
         with subprocess.Popen(
             line, cwd=self.code, env=variables, stdout=subprocess.PIPE, text=True
         ) as server:
@@ -111,9 +117,9 @@ class Release:
                 url = server.stdout.readline().strip()
                 assert url, "the server has exited"
                 connected = replace(self, url=url, token=(self.data / "api-token").read_text().strip())
-                eventually(
-                    lambda: connected.fetch_status("/readyz") == connected.fetch_status("/api/dlq") == 200
-                )
+                eventually(lambda: connected.fetch_status("/readyz") == 200)
+                if "DEAD_LETTERS_URL" not in self.variables:  # Otherwise, the caller starts that service.
+                    eventually(lambda: connected.fetch_status("/api/dlq") == 200)
                 yield connected
             finally:
                 server.terminate()

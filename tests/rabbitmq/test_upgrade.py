@@ -1,0 +1,132 @@
+"""Tests that the data and the queued messages of release 0.4.0 survive an upgrade.
+
+Each release runs its own control plane, consumer and dead-letter service, on the same folder and RabbitMQ.
+"""
+
+import contextlib
+import json
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from components.manifests import consumer, rabbitmq_topology
+from components.manifests.function import START_EVENT
+from components.settings.delivery import RESPONSES, DeliverySettings
+from kn_common.ports import reserve_port
+from local.emulator.addresses import NAMESPACE, Addresses
+from tests.e2e.platforms import test_upgrade as upgrade
+from tests.kn_lambda.cli_helpers import write_files
+from tests.rabbitmq.conftest import ARGS, Operator
+from tests.rabbitmq.senders import queue_depths
+from tests.rabbitmq.sinks import Sink, spawn
+from tests.rabbitmq.test_delivery_contract import CODE
+from tests.releases import ROOT, extract_release
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.timeout(1800)  # It builds a dozen images, and starts the platform three times.
+
+PRINT_TOPOLOGY = """
+import dataclasses, json
+from components.manifests.rabbitmq_topology import connections, topology
+from tests.rabbitmq.conftest import ARGS
+
+args = dataclasses.replace(ARGS, consumer=True)
+print(json.dumps([*topology(args).values(), *connections(args).values()]))
+"""
+SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
+
+
+@pytest.fixture
+def start_release(rabbit, vhost, variables, as_consumer):
+    """Applies a release's topology, and runs its programs. The consumer is killed at the end."""
+
+    @contextlib.contextmanager
+    def start(release):
+        for manifest in json.loads(release.run_python("-c", PRINT_TOPOLOGY)):
+            Operator(rabbit, vhost).apply(manifest)
+        service = {
+            "BROKER_URL": f"http://127.0.0.1:{consumer_port}",
+            "DEAD_LETTERS_URL": f"http://127.0.0.1:{sink_port}",
+            "FUNCTION_TRIGGERS": "false",
+        }
+        with replace(release, variables=service).start() as running:
+            gateway, launch = Addresses.load(release.data).gateway, partial(spawn, code=release.code)
+            sink_variables = variables | {
+                "PORT": str(sink_port),
+                "API_TOKENS_FILE": str(release.data / "api-tokens"),
+                "INTERNAL_QUEUE": rabbitmq_topology.internal_queue(ARGS.events_queue),
+            }
+            consumer_variables = (variables | as_consumer) | {
+                "PORT": str(consumer_port),
+                "PREFETCH": str(consumer.PREFETCH),
+                "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
+                "SUBSCRIBER_TYPES": ",".join((*DeliverySettings().event_types, *RESPONSES)),
+                "SUBSCRIBER_URL": f"{running.url}/",
+                "NAMESPACE": NAMESPACE,
+                "FUNCTION_URL": gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),
+            }
+            with (
+                contextlib.closing(Sink(sink_variables, launch=launch)) as sink,
+                contextlib.closing(Sink(consumer_variables, "service.consumer", launch)) as replica,
+            ):
+                eventually(lambda: all(each.client.get("/ready").is_success for each in (sink, replica)))
+                yield running
+
+    with reserve_port() as consumer_port, reserve_port() as sink_port:
+        yield start
+
+
+def test_state_and_messages_survive_upgrade(start_release, subscriber, publish, rabbit, vhost, tmp_path):
+    previous = upgrade.Release(extract_release("da19005a", tmp_path / "release"), tmp_path / "work")
+    write_files(previous.work, {"parser/handler.py": CODE % subscriber.url, "parser/function.yaml": SERIAL})
+
+    def send(tenant, prefix, count):
+        names = {f"{prefix}-{number}" for number in range(count)}
+        for name in names:
+            publish(name, type=START_EVENT, source=f"network.notifi.{tenant}", subject="parser")
+        return names
+
+    def count_held():
+        return len([*previous.data.glob("buckets/*/runs/held/suspended/parser/*")])
+
+    def count_queued(infix):
+        return sum(queue_depths(rabbit, vhost, infix))
+
+    with start_release(previous) as old:
+        token = upgrade.create_state(old)
+        for tenant in ("busy", "failing", "suspended", "deleted"):
+            old.kn(f"deploy parser --tenant {tenant}")
+        old.kn("tenant suspend suspended")
+        eventually(lambda: old.is_suspended("suspended/parser"))
+        held = send("suspended", "held", 5)
+        eventually(lambda: count_held() == len(held))
+        eventually(lambda: old.request("/tenants/deleted", "DELETE").status == 200, 120)
+    with start_release(previous) as old:  # After a restart, no logs or usage are only in memory.
+        state = upgrade.read_state(old, "/functions/acme/plain/trial")
+        subscriber.answers["retried-0"] = [503]
+        retried = send("failing", "retried", 1)
+        eventually(lambda: count_queued(rabbitmq_topology.RETRY_INFIX))
+        subscriber.hold("/")
+        backlog = send("busy", "backlog", 30)
+        eventually(lambda: count_queued("lambda-busy-parser"))
+    # The invocations that the stop has interrupted must not count as deliveries.
+    subscriber.release_all()
+    eventually(lambda: not subscriber.running.total())
+    subscriber.answers.clear()
+    subscriber.seen.clear()
+    send("deleted", "discarded", 3)
+    queued = send("busy", "queued", 5)
+    held |= send("suspended", "late", 2)
+
+    with start_release(replace(previous, code=ROOT)) as new:
+        expected = retried | backlog | queued
+        eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected)
+        eventually(lambda: count_held() == len(held))
+        upgrade.assert_preserved(state, new)
+        assert new.fetch_status("/functions/deleted/parser") == 404
+
+        new.kn("tenant resume suspended")
+        upgrade.continue_work(new, token)
+        eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected | held)
+        eventually(lambda: (count_held(), new.get("/api/dlq/letters")["letters"]) == (0, []))
