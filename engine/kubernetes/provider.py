@@ -171,7 +171,7 @@ class KubernetesProvider:
         try:
             live = create.create(target, document, identity, self._settings, manager, deadline)
         except (ApiError, Unreachable) as error:
-            if isinstance(error, Unreachable) or error.code >= 500:
+            if isinstance(error, Unreachable) or (error.code >= 500 and not error.is_admission_unavailable):
                 raise OutcomeUnknown(error_message(error, "create", target)) from error
             raise provider_error(error, "create", target) from error
         finally:
