@@ -126,7 +126,8 @@ def test_only_new_stacks_change_the_activators_probes():
     existing, new = (environment(**keys)["backing-knative-serving"]["spec"] for keys in ({}, NEW_STACK))
 
     frequency = {"container": "activator", "envVars": [{"name": "PROBE_FREQUENCY", "value": "50ms"}]}
-    assert ("workloads" in existing, new["workloads"]) == (False, [{"name": "activator", "env": [frequency]}])
+    changed = [workload for workload in new["workloads"] if workload.keys() != {"name", "resources"}]
+    assert ("workloads" in existing, changed) == (False, [{"name": "activator", "env": [frequency]}])
 
 
 def test_function_without_a_volume_can_write_to_its_root_but_its_jobs_cannot():

@@ -139,7 +139,7 @@ def test_only_new_stacks_stop_the_unused_parts_of_eventing():
     (unchanged,), (minimal,) = (one.of_kind("KnativeEventing").values() for one in (existing, new))
 
     assert ("workloads" in unchanged["spec"], existing.of_kind("DeploymentPatch")) == (False, {})
-    assert [workload["replicas"] for workload in minimal["spec"]["workloads"]] == [0] * 7
+    assert [item["replicas"] for item in minimal["spec"]["workloads"] if "replicas" in item] == [0] * 7
     patches = new.of_kind("DeploymentPatch")
     assert {patch["metadata"]["name"]: patch["spec"] for patch in patches.values()} == {
         "mt-broker-filter": {"replicas": 0},
