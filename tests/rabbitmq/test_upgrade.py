@@ -34,6 +34,13 @@ from tests.rabbitmq.conftest import ARGS
 args = dataclasses.replace(ARGS, consumer=True)
 print(json.dumps([*topology(args).values(), *connections(args).values()]))
 """
+EXPECTED_CHANGES = (
+    r"^ /runs(\?third_party_id=(busy|failing)\S+)? (count|continue):",
+    r" (last_failure|invocations): None became",
+    r"/suspended/parser status backlog events: 0 became 7$",
+    r" note: 'Its events are held",
+)
+"""The effects of the messages that are sent after the state is read, and a reworded note."""
 SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
 
 
@@ -123,7 +130,7 @@ def test_state_and_messages_survive_upgrade(start_release, subscriber, publish, 
         expected = retried | backlog | queued
         eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected)
         eventually(lambda: count_held() == len(held))
-        upgrade.assert_preserved(state, new)
+        upgrade.assert_preserved(state, new, EXPECTED_CHANGES)
         assert new.fetch_status("/functions/deleted/parser") == 404
 
         new.kn("tenant resume suspended")

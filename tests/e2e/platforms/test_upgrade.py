@@ -275,10 +275,10 @@ def find_losses(before, after, path=""):
         yield f"{path}: {before!r} became {after!r}"
 
 
-def assert_preserved(state, release):
+def assert_preserved(state, release, expected_changes=()):
     eventually(
         lambda: list(find_losses(state, {path: release.get(path) for path in state})),
-        until=lambda losses: not losses,
+        until=lambda losses: all(any(re.search(each, loss) for each in expected_changes) for loss in losses),
     )
 
 
