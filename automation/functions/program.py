@@ -344,7 +344,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
-        kept=_list_retained(state, settings),
+        kept=_list_retained(state),
         stable_revision=stable_revision,
         stopped=state.is_stopped,
         copies_subscription=bool(state.shutdown),
@@ -371,18 +371,19 @@ def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -
     return bool(settings.delivery.outcome_callback_uri) and not is_wrapper_known
 
 
-def _list_retained(state: FunctionState, settings: AutomationSettings) -> tuple[tuple[int, str], ...]:
+def _list_retained(state: FunctionState) -> tuple[tuple[int, str], ...]:
     """Return the revisions that Knative must not collect, although they may have no traffic.
 
     Durable runs finish on theirs. While errors are watched, an automatic rollback returns to the stable one.
     """
     rollout, watched = state.rollout, 0
-    if rollout and rollout.percent == 100 and rollout.stable_revision and settings.has_defaults("v0.5"):
-        watched = rollout.stable if rollout.policy.failures and rollout.policy.failures.watch_seconds else 0
+    if rollout and rollout.percent == 100 and rollout.stable_revision:
+        limit = rollout.policy.failures
+        watched = (rollout.watch or rollout).stable if limit and limit.watch_seconds else 0
     return tuple(
         (each.number, each.revision)
         for each in state.deployments
-        if each.is_tagged or (each.number == watched and each.revision)
+        if each.is_tagged or (each.number == watched and each.revision and each is not state.deployment)
     )
 
 
