@@ -59,6 +59,7 @@ class Spec:
     is_prebuilt: bool = False
     settings: dict = field(default_factory=lambda: _DEFAULTS)
     by_flag: frozenset = frozenset()
+    by_file: frozenset = field(default=frozenset(), compare=False)
 
     def after(self, command):
         """deployments.md: a flag outlives its deployment; a setting that leaves function.yaml is reset."""
@@ -76,7 +77,9 @@ class Spec:
         if command.target == "preview":  # stages.md: a temporary stage runs no schedules.
             file.pop("cron", None)
         settings = {**_DEFAULTS, **file, **kept, **command.flags}
-        return replace(spec, settings=settings, by_flag=by_flag | command.flags.keys())
+        by_flag |= command.flags.keys()
+        by_file = self.by_file - command.unset if command.name == "configure" else file.keys() & command.file
+        return replace(spec, settings=settings, by_flag=by_flag, by_file=frozenset(by_file - by_flag))
 
     def limited_to(self, access):
         """Return the spec with a public address that admits no more callers than this."""
@@ -542,7 +545,9 @@ class Model:
                 return False
         elif command.name == "rollback" and not (command.argument or function.default_target):
             return False
-        if command.has("--from-stage") and not self._has_run_in_source(command):
+        if command.has("--from-stage") and (
+            not self._has_run_in_source(command) or self._lacks_file(command)
+        ):
             return False
         return not self._exceeds_quota(function, command)
 
@@ -562,6 +567,13 @@ class Model:
             and not (revision.spec.is_prebuilt or revision.is_abandoned)
             for revision in selected
         )
+
+    def _lacks_file(self, command):
+        """A promotion without function.yaml is rejected if both stages have settings from that file."""
+        target = self.function(command.target).select_base()
+        source = self.function(command.source).history[command.source_revision - 1].spec
+        kept = target.after(command).by_flag | {"runtime"}
+        return not command.file and bool(target.by_file - kept - command.unset and source.by_file - kept)
 
     def _exceeds_quota(self, function, command):
         """tenants.md: only a change that increases the usage of a quota can be rejected."""
