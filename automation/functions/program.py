@@ -329,7 +329,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
             if not state.suspended
         ),
         schedule_image=schedule_image(state, settings),
-        schedule_architecture=settings.functions.architecture,
+        schedule_architecture=settings.monitor_architecture,
         schedule_seconds=tuple(
             (schedule.name, cron.seconds_of(schedule.cron)) for schedule in configuration.schedules
         ),

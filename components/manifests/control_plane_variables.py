@@ -71,6 +71,8 @@ class ControlPlaneVariables:
     """KMS key that ECR encrypts layers with. If it is empty, ECR uses its own key."""
     monitor_image: str = setting(IMAGE, variable="MONITOR_IMAGE")
     """Image with the `monitor` package."""
+    monitor_architecture: str = setting(LABEL, "", variable="MONITOR_ARCHITECTURE")
+    """The only CPU architecture on which that image runs. Empty if it is not known."""
     attestation_key_file: Path | None = setting(PATH, None, variable="ATTESTATION_KEY_FILE")
     """PEM file of the Ed25519 key that signs build attestations. If None, they are unsigned."""
     outcome_key_file: Path | None = setting(PATH, None, variable="OUTCOME_KEY_FILE")

@@ -148,8 +148,7 @@ def test_cron_jobs_follow_the_control_planes_image(amqp):
 
 def test_cron_jobs_follow_the_architecture_of_that_image(amqp):
     deploy(amqp)
-    functions = replace(amqp.settings.functions, architecture="arm64")
-    amqp.reconfigure(monitor_image="registry.test/service:arm", functions=functions)
+    amqp.reconfigure(monitor_image="registry.test/service:arm", monitor_architecture="arm64")
     amqp.cleanup.run_once()
     pod = amqp.cluster.the("CronJob")["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     assert pod["nodeSelector"] == {"kubernetes.io/arch": "arm64"}

@@ -149,5 +149,6 @@ def test_destroy_leaves_nothing_on_either_side(server: Server, production: Produ
     assert production.aws("s3").list_buckets()["Buckets"] == []
     assert production.aws("ecr").describe_repositories()["repositories"] == []
     assert production.aws("iam").list_roles()["Roles"] == []
-    assert len(production.aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
+    (shared,) = production.aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
+    production.aws("iam").delete_open_id_connect_provider(OpenIDConnectProviderArn=shared["Arn"])
     assert set(production.up()) == {"create"}

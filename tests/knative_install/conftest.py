@@ -23,7 +23,7 @@ from tests.cluster.server import Server
 from tests.infrastructure import cluster, control_plane, node, policies
 from tests.infrastructure.isolation import isolate_network
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
-from tests.knative import cert_manager, programs, rabbitmq
+from tests.knative import cert_manager, kaniko, programs, rabbitmq
 from tests.knative.conftest import conda_prefix, prerequisites, pytest_itemcollected, server  # noqa: F401
 from tests.knative.installer import Installer
 from tests.knative_install import mirrors
@@ -53,7 +53,7 @@ def start_offline_cluster() -> Iterator[Layout]:
         part.prepare(layout)
     Installer(layout)  # provides kubectl
     mirrors.build_programs()
-    for module in (programs.OPERATOR, programs.CLUSTER_OPERATOR, programs.TOPOLOGY_OPERATOR):
+    for module in (programs.OPERATOR, programs.CLUSTER_OPERATOR, programs.TOPOLOGY_OPERATOR, kaniko.KANIKO):
         module.download()  # A cache may have its program without its manifests.
     provide_python_archive()
     rabbitmq.provide_server_archive()

@@ -8,11 +8,12 @@ pytestmark = pytest.mark.knative
 
 
 def test_one_command_ends_with_a_response(workstation, installation, empty_cluster):
-    assert re.findall(r"^ok +(\w+)", installation, re.M)[-5:] == [
+    assert re.findall(r"^ok +(\w+)", installation, re.M)[-6:] == [
         "deploy",
         "invoke",
         "event",
         "logs",
+        "network",
         "delete",
     ]
     assert "no functions found" in workstation.run("ls")

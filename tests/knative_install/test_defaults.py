@@ -95,11 +95,12 @@ def list_items(server, path):
 
 
 def test_one_command_ends_with_a_response(installation, empty_cluster):
-    assert re.findall(r"^ok +(\w+)", installation, re.M)[-5:] == [
+    assert re.findall(r"^ok +(\w+)", installation, re.M)[-6:] == [
         "deploy",
         "invoke",
         "event",
         "logs",
+        "network",
         "delete",
     ]
     for part in ("serving", "eventing"):

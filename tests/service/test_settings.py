@@ -122,6 +122,7 @@ VARIABLES = [
     ("MAX_CONCURRENT_JOBS", "build_limit", 5, 7, "-1"),
     ("THIRD_PARTY_MAX_CONCURRENT_JOBS", "third_party_build_limit", 3, 0, "many"),
     ("MAX_WAITING_JOBS", "waiting_build_limit", 100, 9, "1.5"),
+    ("MONITOR_ARCHITECTURE", "monitor_architecture", "", "arm64", "linux/arm64"),
     ("CLOSED_URL", "closed_url", "", "http://rabbitmq.test:15672", "rabbitmq:15672"),
     ("FUNCTION_URL", "function_url", FUNCTIONS, "http://{name}.{namespace}", "http://{other}"),
     ("DURABLE_URL", "durable_url", f"{SERVICE}:8081", "http://service.test:8081", None),
