@@ -81,7 +81,9 @@ def code_request(transition: Transition) -> CodeRequest | None:
 def _deployment_to_keep(state: FunctionState) -> Deployment | None:
     """Return the deployment whose detected entry point stays: one that has started."""
     deployment, has_failed = state.serving, state.rollout is not None and state.rollout.has_failed
-    return deployment if deployment and deployment.content_hash and not has_failed else None
+    # A named handler keeps serving while the change that has removed its name is built and rolled out.
+    is_detected = deployment and deployment.content_hash and not deployment.spec.handler
+    return deployment if is_detected and not has_failed else None
 
 
 def _runtime_source(state: FunctionState, request: EventInput) -> Build | Deployment | None:

@@ -183,7 +183,7 @@ def _values(args: ServiceArgs) -> dict[str, Any]:
             push_secret=args.push_secret,
             registry_login_file=f"{LOGIN_FOLDER}/.dockerconfigjson" if args.registry_login else "",
             monitor_image=args.image,
-            monitor_architecture=args.architecture,
+            monitor_architecture=args.architecture or None,
             build_limit=args.capacity.builds,
             source_bucket=args.source_bucket,
             context_bucket=args.context_bucket,

@@ -132,6 +132,9 @@ SEQUENCES = {
         "deploy v1; deploy v2 @staging; deploy v3 --from-stage; deploy v2 --from-stage --canary; rollback",
         "deploy v1; deploy v2 @staging; deploy v2 --no-wait; deploy v2 --from-stage --try",
     ),
+    "a handler whose name was removed does not return": (
+        "deploy v2 file:handler=other; deploy v3 --no-wait; deploy v3",
+    ),
     "a promotion without function.yaml loses no settings": (
         "deploy v1 file:http=public; deploy v1 file:http=public @staging; deploy v1 --from-stage",
     ),
