@@ -122,7 +122,7 @@ TABLE = {
     "knativeGatewayAnnotations": ((), '{"example.com/scheme": "public"}'),
     "knativeIngress": ("kourier", "istio"),
     "knativeIssuer": ("", "letsencrypt"),
-    "knativeInactiveRevisions": (None, "1"),
+    "knativeInactiveRevisions": (3, "1"),
     "knativeProbeMilliseconds": (None, "50"),
     "knativeVersion": ("", "1.22"),
     "operators": ((), ""),

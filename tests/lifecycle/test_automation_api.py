@@ -20,6 +20,7 @@ SAMPLE = (
     "deploy v1 file:http=public file:cron=1; deploy errors; traffic; delete; restore",
     "deploy v1 --image; placement --no-wait; wait; isolation; quota functions=1; deploy v1 @other",
     "deploy v1 @staging; gate changes; deploy v1 --from-stage; approve; deploy v2; reject",
+    "deploy v1; deploy v2 --canary; pause; resume; suspend; unsuspend",
 )
 
 
