@@ -155,7 +155,7 @@ class Release:
             return self.request(path).status
 
     def get(self, path):
-        response = self.request(path)
+        response = eventually(lambda: self.request(path), until=lambda each: each.status != 429)
         assert response.status == 200, (path, response.data)
         if "event-stream" in response.headers["Content-Type"]:
             lines = re.findall(r"^id: .*\ndata: (.*)", response.data.decode(), re.MULTILINE)
