@@ -54,6 +54,21 @@ def make_namespace(name: str, application: str) -> Manifest:
     return namespace
 
 
+def make_late_webhook(url: str) -> Manifest:
+    """Return a webhook that blocks the creation of a RabbitmqCluster while nothing serves its URL."""
+    rule = {"apiGroups": ["rabbitmq.com"], "apiVersions": ["*"], "resources": ["rabbitmqclusters"]}
+    webhook = {
+        "name": "late.rabbitmq.test",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "clientConfig": {"url": url.replace("http:", "https:")},
+        "rules": [rule | {"operations": ["CREATE"]}],
+    }
+    return make_object(
+        "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "late", webhooks=[webhook]
+    )
+
+
 def list_release_objects() -> dict[str, list[Manifest]]:
     """Return the objects of each release file, by file name."""
     aggregation = {"clusterRoleSelectors": [{"matchLabels": {"aggregate-to": "knative-operator"}}]}

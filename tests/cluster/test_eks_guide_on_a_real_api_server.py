@@ -28,7 +28,7 @@ from pulumi.runtime.proto import provider_pb2
 from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.service_sources import read_sources
 from engine.aws import AwsProviders
-from tests.cluster.release_mirror import make_deployment
+from tests.cluster.release_mirror import make_deployment, make_late_webhook, make_object
 from tests.cluster.server import collection_of, path_of
 from tests.cluster.stand_ins import IMAGE_DIGEST
 from tests.components.eks_account import CLUSTER, REGION, connect, list_names, run_account
@@ -58,6 +58,12 @@ SUBSTITUTIONS = {
     # Nothing runs in the stand-ins' pods, so this command only parses its flags.
     "env test --context dev\n": "env test --context dev --help\n",
 }
+REMOVE_WEBHOOK_AT_RETRY = """while read -r line; do
+  echo "$line"
+  [[ $line != *"due to on-error hook"* ]] ||
+    kubectl delete --ignore-not-found validatingwebhookconfiguration late
+done"""
+"""Reads the output of an update, so that the webhook outlasts the plugin's own retries."""
 
 
 class AwsServicer(Servicer):
@@ -176,7 +182,7 @@ def test_guide_installs_the_platform(cli, shell, empty_cluster, oidc_provider, t
 
 @needs_pulumi
 def test_example_composes_a_cluster_the_platform_and_a_function(
-    shell, empty_cluster, oidc_provider, tmp_path
+    shell, empty_cluster, oidc_provider, nobody, tmp_path
 ):
     (cluster := tmp_path / "cluster").mkdir()
     (cluster / "Pulumi.yaml").write_text("name: cluster\nruntime: python\n")
@@ -195,9 +201,23 @@ def test_example_composes_a_cluster_the_platform_and_a_function(
     empty_cluster.call(collection_of(foreign), foreign)
     assert "this stack did not install" in shell(project, f"{pulumi} preview", fails=True)
     empty_cluster.delete(path_of(foreign))
-    shell(project, f"{pulumi} up --yes --skip-preview")
+    late = make_late_webhook(nobody)
+    empty_cluster.call(collection_of(late), late)
+    printed = shell(project, f"{pulumi} up --yes --skip-preview | {REMOVE_WEBHOOK_AT_RETRY}")
 
+    assert "retrying create due to on-error hook" in printed
     assert shell(project, "pulumi stack output url") == f"http://orders.{NAMESPACE}.svc.cluster.local\n"
     variables = empty_cluster.call(f"/api/v1/namespaces/{NAMESPACE}/configmaps/orders-config")["data"]
     assert variables["BROKER_URL"].startswith(f"http://knative-lambda-consumer.{NAMESPACE}.")
     shell(project, f"{pulumi} preview --expect-no-changes")
+
+    shop = make_object("serving.knative.dev/v1", "Service", "default/shop", spec={})
+    empty_cluster.call(collection_of(shop), shop)
+    refusal = shell(project, f"{pulumi} destroy --run-program --yes", fails=True)
+    assert "cannot remove KnativeServing, because it is still used by Service default/shop;" in refusal
+    assert empty_cluster.exists(f"/api/v1/namespaces/{NAMESPACE}")
+    advice = re.search("destroy with (.*?);", refusal)[1]
+    shell(project, f"{pulumi} destroy --run-program --yes --skip-preview {advice}")
+
+    assert empty_cluster.call("/apis/operator.knative.dev/v1beta1/knativeservings")["items"]
+    assert not empty_cluster.exists(f"/api/v1/namespaces/{NAMESPACE}")

@@ -16,7 +16,7 @@ from doctor.command import main as doctor_main
 from engine.cli import main as engine_main
 from kn_common.kubernetes_client.retries import Retries
 from tests.cluster.faulty_proxy import run_faulty_proxy
-from tests.cluster.release_mirror import list_release_objects, make_object, write_mirror
+from tests.cluster.release_mirror import list_release_objects, make_late_webhook, make_object, write_mirror
 from tests.cluster.server import collection_of, path_of
 from tests.waiting import eventually
 
@@ -143,17 +143,7 @@ def test_installs_and_removes_environment(project, empty_cluster):
 
 
 def test_waits_for_webhook_and_keeps_knative_that_others_use(project, empty_cluster, nobody, monkeypatch):
-    rule = {"apiGroups": ["rabbitmq.com"], "apiVersions": ["*"], "resources": ["rabbitmqclusters"]}
-    webhook = {
-        "name": "late.rabbitmq.test",
-        "admissionReviewVersions": ["v1"],
-        "sideEffects": "None",
-        "clientConfig": {"url": nobody.replace("http:", "https:")},
-        "rules": [rule | {"operations": ["CREATE"]}],
-    }
-    late = make_object(
-        "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "late", webhooks=[webhook]
-    )
+    late = make_late_webhook(nobody)
     empty_cluster.call(collection_of(late), late)
     retry = Retries.after_error_response
 
