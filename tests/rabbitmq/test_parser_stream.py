@@ -109,6 +109,6 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
         "retried/parser",
         "refused/parser",
     }
-    assert len(letters) < QUEUE_LENGTH
+    assert len(letters) < QUEUE_LENGTH, Counter((one["cause"], one["subject"]) for one in letters)
     assert {letter["refused_outcome"]["status"] for letter in letters if "refused_outcome" in letter} == {500}
     assert "DeadLetterShareExceeded" in [condition["reason"] for condition in conditions]
