@@ -166,6 +166,19 @@ def does_not_start(environment: Environment) -> Iterator[None]:
     environment.run_command("kn-lambda delete new --yes")
 
 
+def no_node_for_instance(environment: Environment) -> Iterator[None]:
+    platform, name = environment.platform, "second-instance"
+    (first,) = platform.pods("function", "sound")
+    node = f"/api/v1/nodes/{first['spec']['nodeName']}"
+    platform.server.merge(node, {"spec": {"unschedulable": True}})
+    try:
+        platform.start(name, first)
+        yield
+        platform.server.delete(platform.path_of_pod(name))
+    finally:
+        platform.server.merge(node, {"spec": {"unschedulable": None}})
+
+
 def event_without_tenant(environment: Environment) -> Iterator[None]:
     environment.send("17", times=20, type="order.paid", source="shop")
     yield
@@ -276,6 +289,7 @@ FAULTS = {
     "out of memory": Row(calls_fail(GROWS, resources=SMALL), ERRORS, "acme/mail", 5, "out of memory"),
     "one event fails": Row(one_event_fails, LETTERS, "", 5, "ZeroDivisionError"),
     "does not start": Row(does_not_start, "FunctionDoesNotWork", "acme/new", 2, "no_such_name"),
+    "no capacity": Row(no_node_for_instance, "FunctionsWaitForCapacity", "", 5, "waiting for capacity"),
     "no third party": Row(event_without_tenant, "EventsWithheld", "order.paid", 0, "shop", ends=15),
     "RabbitMQ away": Row(outage(dependencies.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
     "storage away": Row(outage(dependencies.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
