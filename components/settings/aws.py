@@ -77,7 +77,8 @@ class AwsSettings(Group):
     """The cluster's issuer of service account tokens.
 
     Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider. The whole cluster
-    shares it, so `destroy` keeps it. Omit the key when you install again.
+    shares it, so `destroy` keeps it. If a later `up` fails with `EntityAlreadyExists`, replace this key with
+    `awsEksCluster` or `awsOidcProviderArn`.
     """
     pod_identity: bool | None = setting(values.flag, None)
     """Whether the stack creates its IAM roles for EKS Pod Identity, instead of for an OIDC provider.

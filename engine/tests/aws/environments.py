@@ -25,6 +25,7 @@ def environment_program(environment: str = "prd", **overrides: str) -> Callable[
             namespace=naming.namespace(environment),
             gitops_namespace="flux-system",
             places=component_args.places(settings),
+            oidc_provider_arn=settings.aws.oidc_provider_arn,
             oidc_issuer_url=settings.aws.oidc_issuer_url,
         )
         Roles("roles", roles)

@@ -219,10 +219,14 @@ def test_destroy_requires_disabling_protection(cloud: Cloud) -> None:
         cloud.destroy()
     assert {SOURCE, STATE} <= set(account_resources(cloud))
 
-    cloud.up(environment_program(storageProtect="false"))
+    # Without a preview, the refusal comes after the stack has released its OIDC provider.
+    (provider,) = cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
+    retained = {"awsOidcIssuerUrl": "", "awsOidcProviderArn": provider["Arn"]}
+    cloud.up(environment_program(storageProtect="false", **retained))
+    assert_roles_trust_oidc_provider(cloud)
     cloud.destroy()
 
-    assert len(cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]) == 1
+    assert cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"] == [provider]
     assert account_resources(cloud) == []
 
 
