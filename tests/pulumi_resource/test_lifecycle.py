@@ -239,14 +239,15 @@ def test_variable_that_becomes_secret(stack, kn):
 
 
 def test_failed_rollout_masks_secrets(stack):
-    write_files(
-        stack.folder,
-        {"code/handler.py": "import os\nraise ValueError(os.environ['VALUE'])\ndef handler(e): 1\n"},
-    )
-    stack.write(SHOP.format('env={"VALUE": pulumi.Output.secret("quoted-by-" + "the-error")}'))
+    """The runtime wrapper redacts only long values, so the provider must mask the short one."""
+    code = "import os\nraise ValueError(os.environ['LONG'] + ' ' + os.environ['SHORT'])\ndef handler(e): 1\n"
+    write_files(stack.folder, {"code/handler.py": code})
+    long, short = 'pulumi.Output.secret("quoted-by-" + "the-error")', 'pulumi.Output.secret("pin-" + "471")'
+    stack.write(SHOP.format(f'env={{"LONG": {long}, "SHORT": {short}}}'))
 
-    assert "ValueError: [secret]" in stack.run("up", fails=True)
-    assert "quoted-by-the-error" not in stack.printed + json.dumps(stack.functions())
+    assert "ValueError: [redacted] [secret]" in stack.run("up", fails=True)
+    for secret in ("quoted-by-the-error", "pin-471"):
+        assert secret not in stack.printed + json.dumps(stack.functions())
 
 
 def test_failed_build_is_reported_and_retried(stack, kn, tenant):
