@@ -1,5 +1,6 @@
 """A year of use, in jumps, with all periodic tasks."""
 
+import gzip
 import logging
 from collections import Counter
 
@@ -25,7 +26,9 @@ def measure(world, state_folder):
         require_rule(key)
         if not key.startswith(PERMANENT):
             objects[key.split("/")[0]] += 1
-            sizes[key.split("/")[0]] += path.stat().st_size
+            data = path.read_bytes()
+            # How well a short log compresses depends on its timestamps and its random lines.
+            sizes[key.split("/")[0]] += len(gzip.decompress(data) if key.startswith("logs/_lines/") else data)
     return objects, sizes
 
 
