@@ -234,6 +234,11 @@ def create_state(old):
 
 def read_state(release, *more_paths):
     """Return the API's responses by path."""
+    # A restarted replica counts the slot of a finished build until its reservation expires.
+    eventually(
+        lambda: release.get("/tenants")["tenants"],
+        until=lambda tenants: not any(tenant["quotas"]["builds"]["used"] for tenant in tenants),
+    )
     paths = ["/functions", "/plans", "/stages", "/tenants", "/tokens", "/builds", "/runs"]
     yesterday = datetime.datetime.now(datetime.UTC) - datetime.timedelta(days=1)
     paths += [f"/usage?since={yesterday:%Y-%m-%dT%H:00:00Z}"]
