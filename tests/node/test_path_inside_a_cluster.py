@@ -196,7 +196,7 @@ def test_service_has_least_privilege(environment: Environment) -> None:
         "secrets/knative-lambda-state": 403,
         "pods": 200,
         "pods/any": 403,
-        "configmaps": 403,
+        "configmaps": 200,  # They have the subscriptions of stopped functions.
         "other namespaces' jobs": 403,
     }
 
