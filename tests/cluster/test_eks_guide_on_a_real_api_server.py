@@ -144,7 +144,7 @@ def test_guide_installs_the_platform(cli, shell, empty_cluster, oidc_provider, t
 
     printed = shell(project, installation)
 
-    sizes = [path.stat().st_size for path in tmp_path.glob(".pulumi/stacks/*/dev.json.[0-9]*")]
+    sizes = [path.stat().st_size for path in tmp_path.glob(".pulumi/stacks/*/dev.json.*[0-9]")]
     sys.stdout.write(f"{len(sizes)} checkpoints of up to {max(sizes):,} bytes, {sum(sizes):,} in total\n")
     assert max(sizes) < 6_000_000, "the image's sources alone would take more"
     assert read_uploaded_sources(empty_cluster) == read_sources()
