@@ -174,8 +174,9 @@ def no_node_for_instance(environment: Environment) -> Iterator[None]:
     try:
         platform.start(name, first)
         yield
-        platform.server.delete(platform.path_of_pod(name))
     finally:
+        if platform.exists(pod := platform.path_of_pod(name)):
+            platform.server.delete(pod)
         platform.server.merge(node, {"spec": {"unschedulable": None}})
 
 
