@@ -107,6 +107,10 @@ class DriftChecker:
         state_changed = has_drift_to_record and self._apply(
             state.function, DriftObserved(resources=resources), snapshot.version
         )
+        is_recorded = state_changed or (state.drift and state.drift.resources == resources)
+        if resources and not is_recorded:
+            # The stack was updated during the check, so the differences may be that update's own changes.
+            return False
         self.counts.add("drifted" if resources else "clean")
         if resources and state_changed:
             names = ", ".join(f"{resource.kind} {resource.name} {resource.change}" for resource in resources)

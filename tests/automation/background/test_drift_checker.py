@@ -78,6 +78,7 @@ async def test_drift_is_reported_until_restored(world):
     assert world.describe()["drift"]["found_at"] == factories.NOW.isoformat()
     world.cluster.objects |= before
     checking.check(world.function)
+    assert nonzero_counts(checking) == {"drifted": 3, "clean": 1}
     _, grown, restored = emitted(world, "drifted", "restored")
     (changed,) = grown["drift"]["resources"][1]["properties"]
     assert (changed["path"], changed["found"]) == ("spec.broker", "another")
@@ -123,8 +124,8 @@ async def test_drift_found_during_an_update_is_ignored(world):
     remove(world, "Trigger")
     drift, update = world.engine.drift, world.build_start(force=True)
     world.engine.drift = lambda *arguments: (drift(*arguments), world.automation.process_event(update))[0]
-    checker(world).check(world.function)
-    assert world.recorded.drift is None
+    checking = checker(world, "all")
+    assert (checking.run_once(), nonzero_counts(checking), world.recorded.drift) == (0, {}, None)
 
 
 @each_engine
