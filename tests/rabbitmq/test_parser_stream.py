@@ -4,6 +4,7 @@ The queues are small, so that minutes stand for days. Slots, retries and delays 
 """
 
 import asyncio
+import time
 from collections import Counter
 
 import httpx
@@ -23,6 +24,7 @@ BACKLOG_BYTES = 50_000
 BLOCK_SECONDS = 0.3
 STALL_SECONDS = 50
 """The slow parser takes this long for the first block, so its backlog overflows. It never catches up."""
+RECOVERY_SECONDS = 60
 SERIAL = {"minReplicas": 1, "maxReplicas": 1, "containerConcurrency": 1}
 
 
@@ -52,6 +54,14 @@ class Stream:
 
     async def count_missing(self):
         return Counter(tenant for block in self.accepted for tenant in block.missing - block.refused)
+
+    async def send_and_count_refused_overflow(self):
+        await self.send(10)
+        letters = [one for one in await self.list_dead_letters() if one["cause"] == QUEUE_FULL]
+        return sum(one["subject"] == "lambda-refused-parser" for one in letters)
+
+    async def list_dead_letters(self):
+        return (await self.read("/api/dlq/letters?count=1000"))["letters"]
 
     async def read(self, path):
         headers = {"authorization": f"Bearer {self.token}"}
@@ -88,11 +98,19 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
             await environment.start(role)
             await stream.send(QUEUE_LENGTH // 3)
 
+        # For a minute after an outage, no share limits the overflow of outcomes. That can fill so small a
+        # queue, which then has to recover while the stream continues.
+        recovered_at = time.monotonic() + RECOVERY_SECONDS
+        await stream.send_until(lambda: time.monotonic() > recovered_at)
+        await eventually_async(
+            stream.send_and_count_refused_overflow, 120, until=lambda count: count <= QUEUE_LENGTH // 10
+        )
+
         assert (await stream.count_missing())["suspended"] == len(stream.accepted) > 3 * QUEUE_LENGTH
         await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=False)
         await eventually_async(stream.count_missing, 240, until=lambda missing: not missing)
 
-        letters = (await stream.read("/api/dlq/letters?count=1000"))["letters"]
+        letters = await stream.list_dead_letters()
         conditions = (await stream.read("/functions/broken/parser"))["status"]["conditions"]
 
     assert {len(block.tenants) for block in stream.accepted} == {7}
