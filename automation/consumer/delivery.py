@@ -22,7 +22,7 @@ from automation.consumer.outcome_retries import MAX_OUTAGE_RETRIES, MAX_OUTAGE_S
 from automation.consumer.replica import Replica
 from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
-from automation.dead_letters.causes import is_retryable_status
+from automation.dead_letters.causes import MAX_OVERFLOW_RETRIES, is_retryable_status
 from automation.events.amqp_message import AmqpMessage
 from components.manifests.trigger import MAX_PARALLELISM
 
@@ -149,13 +149,16 @@ class Deliveries:
             else:
                 self.slots.release(slot)
 
-    async def dead_letter(self, message: AmqpMessage, target: Target, response: HttpResponse) -> None:
+    async def dead_letter(
+        self, message: AmqpMessage, target: Target, response: HttpResponse, *, is_overflow: bool = False
+    ) -> None:
         """Report an event's failure, and keep the event within its tenant's share. Raises OSError."""
         destination = target.destination
         progress = messages.read_progress(message, self._replica.system.time())
+        retries = min(progress.retries, MAX_OVERFLOW_RETRIES) if is_overflow else progress.retries
         reply = partial(self.attempts.report_rejection, destination, response)
         if not await self.outbox.store_dead_letter(
-            message, destination, response, retries=progress.retries, reply=reply
+            message, destination, response, retries=retries, reply=reply
         ):
             for key in (target.subscriber.key, self._replica.queues.internal):
                 self._replica.backlogs.pause_senders(key)

@@ -149,7 +149,7 @@ class Intake:
                 return target
             try:
                 if not await self._defer(received, target):
-                    await deliveries.dead_letter(message, target, _BACKLOG_FULL)
+                    await deliveries.dead_letter(message, target, _BACKLOG_FULL, is_overflow=True)
                 break
             except OSError as error:
                 await deliveries.outbox.pause(error, failures)

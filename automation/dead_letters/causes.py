@@ -12,6 +12,9 @@ from typing import Any, Final
 from automation.events.refused_outcomes import find_refusal
 from components.manifests.broker import RETRIES
 
+MAX_OVERFLOW_RETRIES: Final = RETRIES - 1
+"""The most retries that overflow is stored with. A higher count marks a failure, also for 0.4.0."""
+
 RETRIES_EXHAUSTED: Final = "retry_exhausted"
 REJECTED: Final = "rejected"
 UNDELIVERED: Final = "undelivered"
@@ -127,7 +130,7 @@ def cause_of(attributes: Mapping[str, str]) -> str:
 
 def is_overflow(cause: str, retries: object) -> bool:
     """Return whether a dead letter found its backlog full. A receiver's own 429 comes after all retries."""
-    return cause == QUEUE_FULL and isinstance(retries, int) and retries < RETRIES
+    return cause == QUEUE_FULL and isinstance(retries, int) and retries <= MAX_OVERFLOW_RETRIES
 
 
 def status_with_cause(status: int, response: bytes) -> int:
