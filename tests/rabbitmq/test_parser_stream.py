@@ -4,7 +4,6 @@ The queues are small, so that minutes stand for days. Slots, retries and delays 
 """
 
 import asyncio
-import time
 from collections import Counter
 
 import httpx
@@ -24,7 +23,6 @@ BACKLOG_BYTES = 50_000
 BLOCK_SECONDS = 0.3
 STALL_SECONDS = 50
 """The slow parser takes this long for the first block, so its backlog overflows. It never catches up."""
-RECOVERY_SECONDS = 60
 SERIAL = {"minReplicas": 1, "maxReplicas": 1, "containerConcurrency": 1}
 
 
@@ -35,7 +33,7 @@ class Stream:
         self.token = tokens_file(environment.setup.session.addresses).read_text().split()[0]
         self.client = Client(self.url, self.token, timeout=10)  # It retries a 429 for that long.
 
-    async def send_until(self, condition):
+    async def send_until(self, condition, block_seconds=BLOCK_SECONDS):
         async with asyncio.timeout(240):
             while not condition():
                 faults = {
@@ -46,17 +44,16 @@ class Stream:
                     self.accepted.append(await self.environment.backend.publish(self.client, **faults))
                 except ClientError as error:
                     self.statuses[error.status] += 1
-                await asyncio.sleep(BLOCK_SECONDS)
+                await asyncio.sleep(block_seconds)
 
-    async def send(self, count):
+    async def send(self, count, block_seconds=BLOCK_SECONDS):
         total = len(self.accepted) + count
-        await self.send_until(lambda: len(self.accepted) == total)
+        await self.send_until(lambda: len(self.accepted) == total, block_seconds)
 
     async def count_missing(self):
         return Counter(tenant for block in self.accepted for tenant in block.missing - block.refused)
 
-    async def send_and_count_refused_overflow(self):
-        await self.send(10)
+    async def count_refused_overflow(self):
         letters = [one for one in await self.list_dead_letters() if one["cause"] == QUEUE_FULL]
         return sum(one["subject"] == "lambda-refused-parser" for one in letters)
 
@@ -85,7 +82,9 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
         backend, stream = environment.backend, Stream(environment)
         backend.refused_tenants = {"refused"}
 
-        await stream.send(QUEUE_LENGTH)
+        # The counts behind the shares are seconds old. At full speed, so small a queue fills in that time.
+        await stream.send(QUEUE_LENGTH // 3, block_seconds=1)
+        await stream.send(2 * QUEUE_LENGTH // 3)
         assert not stream.statuses
 
         await backend.stop()
@@ -98,17 +97,10 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
             await environment.start(role)
             await stream.send(QUEUE_LENGTH // 3)
 
-        # For a minute after an outage, no share limits the overflow of outcomes. That can fill so small a
-        # queue, which then has to recover while the stream continues.
-        recovered_at = time.monotonic() + RECOVERY_SECONDS
-        await stream.send_until(lambda: time.monotonic() > recovered_at)
-        await eventually_async(
-            stream.send_and_count_refused_overflow, 120, until=lambda count: count <= QUEUE_LENGTH // 10
-        )
-
         assert (await stream.count_missing())["suspended"] == len(stream.accepted) > 3 * QUEUE_LENGTH
         await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=False)
         await eventually_async(stream.count_missing, 240, until=lambda missing: not missing)
+        await eventually_async(stream.count_refused_overflow, 120, until=lambda count: count == 0)
 
         letters = await stream.list_dead_letters()
         conditions = (await stream.read("/functions/broken/parser"))["status"]["conditions"]
