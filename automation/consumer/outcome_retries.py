@@ -40,6 +40,11 @@ class _Isolation:
     recovering_until: float = 0.0
     outage_started_at: float | None = None
 
+    def confirm_outage(self, now: float) -> None:
+        """Disregard earlier refusals if an outage has lasted."""
+        if self.outage_started_at is not None and now - self.outage_started_at >= _LASTING_OUTAGE_SECONDS:
+            self.refused_until, self.recovering_until = 0.0, self.ends_at
+
 
 class OutcomeRetries:
     """What one replica has learned from its deliveries of outcomes. Use it from one event loop only."""
@@ -74,18 +79,15 @@ class OutcomeRetries:
             return 0
         if isolation.outage_started_at is None:
             isolation.outage_started_at = now
-        elif now - isolation.outage_started_at >= _LASTING_OUTAGE_SECONDS:
-            isolation.refused_until, isolation.recovering_until = 0.0, isolation.ends_at
+        isolation.confirm_outage(now)
         first_waits = (now - isolation.outage_started_at) / (self._config.first_wait_seconds or 1)
         return int(1 + first_waits).bit_length()
 
     def is_overflow_refused(self, tenant: str) -> bool:
         """Return whether refusals have filled a tenant's backlog, rather than a recent outage."""
-        isolation = self._find(tenant)
-        return (
-            isolation is not None
-            and isolation.recovering_until <= self._system.monotonic() < isolation.refused_until
-        )
+        isolation, now = self._find(tenant) or _Isolation(), self._system.monotonic()
+        isolation.confirm_outage(now)  # No further failure does that while backoffs hold all slots.
+        return isolation.recovering_until <= now < isolation.refused_until
 
     def admit(self, tenant: str) -> bool:
         """Return whether to accept an event that can invoke a tenant's functions or, without one, anyone's.

@@ -141,3 +141,14 @@ async def test_overflow_of_an_outage_is_kept_although_its_tenant_has_refusals():
         is_refused.append(outcomes.is_overflow_refused("acme"))
 
     assert is_refused == [True, True, False, False, True]
+
+
+async def test_overflow_is_kept_while_backoffs_prevent_further_attempts():
+    outcomes, is_refused = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes, []
+
+    for status, seconds in ((409, 20), (0, 1), (0, 20), (409, 20), (409, 21)):
+        outcomes.record_failure("acme", status)
+        await asyncio.sleep(seconds)
+        is_refused.append(outcomes.is_overflow_refused("acme"))
+
+    assert is_refused == [True, True, False, False, True]
