@@ -67,7 +67,7 @@ def test_only_gateway_reaches_public_function(
         labels = environment.get(f"{SERVING}/{name}")["spec"]["template"]["metadata"]["labels"]
         function = start(environment.namespace, "function", labels, listens=[QUEUE_PROXY, WRAPPER])
         read_mismatches(function)
-        host = server.call(function)["status"]["podIP"]
+        host = eventually(lambda: server.call(function)["status"].get("podIP"))
         started = {
             caller: start(
                 spaces[space],
