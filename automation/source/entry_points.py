@@ -14,6 +14,11 @@ EVENT_PARAMETERS: Final = frozenset(("event", "evt", "ev", "e", "_event", "_", "
 CONTEXT_PARAMETERS: Final = frozenset(("context", "ctx", "_context", "_ctx"))
 STEMS: Final = ("wsgi", "asgi", "main", "app", "server", "index", "application", "api")
 """Conventional names of application files."""
+WEB_HINT: Final = (
+    "; for a web application, add a Procfile with the line `web: COMMAND`, a `start` script or "
+    "spec.runtime.command, or name it with `--handler module:object`"
+)
+"""The remedy for a web application that was not detected."""
 
 _MAX_LISTED: Final = 5
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from automation.source import handler_files, nodejs_modules, python_applications
 from automation.source.code import CHUNK_BYTES, Code
+from automation.source.entry_points import WEB_HINT
 from automation.source.handler_files import (
     GO_STRINGS_AND_COMMENTS,
 )
@@ -46,7 +47,7 @@ def _python_signature_problem(text: str, name: str) -> str:
         return ""
     names = dict.fromkeys((name, *PYTHON_HANDLER_NAMES))
     if not re.search(rf"\b(?:{'|'.join(names)})\b", text):
-        return f"defines none of the functions {', '.join(names)}; {_PYTHON_HINT}"
+        return f"defines none of the functions {', '.join(names)}; {_PYTHON_HINT}{WEB_HINT}"
     defined = re.search(rf"^(?:async[ \t]+)?def[ \t]+{name}[ \t]*\(", text, re.MULTILINE)
     may_be_rebound = re.search(r"^@", text, re.MULTILINE) or len(re.findall(rf"\b{name}\b", text)) > 1
     arguments = None if may_be_rebound or not defined else _parse_arguments(text, defined.end())
@@ -74,7 +75,7 @@ def _nodejs_signature_problem(code: Code, entry: str, name: str) -> str:
     ):
         return ""
     if not outline.exports:
-        return f"exports nothing; {_NODEJS_HINT}"
+        return f"exports nothing; {_NODEJS_HINT}{WEB_HINT}"
     ((exported, value),) = outline.exports.items()
     if value.parameters is None or value.variable:  # A variable may get another value.
         return ""

@@ -23,7 +23,7 @@ from automation.source import (
     typescript,
 )
 from automation.source.code import Code, in_memory
-from automation.source.entry_points import MAIN, AmbiguousEntryPoint, Application, Likelihood
+from automation.source.entry_points import MAIN, WEB_HINT, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
 from automation.source.limits import list_paths
 from automation.source.start_commands import apply_command, web_command
@@ -119,10 +119,6 @@ _SUFFIXES: Final = (
     *handler_files.TYPESCRIPT,
 )
 _AWS_FILE: Final = "lambda_function.py"
-_WEB_HINT: Final = (
-    "; for a web application, add a Procfile with the line `web: COMMAND`, a `start` script or "
-    "spec.runtime.command, or name it with `--handler module:object`"
-)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -552,7 +548,7 @@ def _reject_invalid_package_json(code: Code) -> None:
 def _describe_files(code: Code) -> str:
     """Return the end of the message for files without a handler. Source files are listed first."""
     paths = sorted(code, key=lambda path: (not path.endswith(_SUFFIXES), path.count("/"), path))
-    return f"; files found: {list_paths(paths)}{_WEB_HINT}" if paths else ""
+    return f"; files found: {list_paths(paths)}{WEB_HINT}" if paths else ""
 
 
 def _no_handler_message(paths: Code, candidates: list[Language]) -> str:

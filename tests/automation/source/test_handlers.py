@@ -271,6 +271,17 @@ def test_rejects_uncallable_handler(entry, text, problem):
         handler_signatures.validate_signature(code({entry: text}), entry, "a.handler")
 
 
+@cases(
+    ("app.py", "from httpbin import app", "gunicorn app:app"),
+    ("index.js", "require('some-server/start')", "node index.js"),
+)
+def test_missing_handler_suggests_procfile(entry, text, command):
+    """An application that a dependency creates cannot be detected in the project's code."""
+    with expect_error(f"{entry} …for a web application, add a Procfile"):
+        handler_signatures.validate_signature(code({entry: text}), entry, "a.handler")
+    assert detect(code({entry: text, "Procfile": f"web: {command}"})).web
+
+
 def test_wrappers_use_same_fallback_handlers():
     """Validation would reject a handler name that only a wrapper supports."""
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
