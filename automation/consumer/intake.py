@@ -19,6 +19,7 @@ from automation.consumer.leader import Leader
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
+from automation.dead_letters.causes import OVERFLOW_RESPONSE
 
 _DIRECT_SHARE: Final = 0.8
 """The share of a queue's prefetch count that running deliveries may hold.
@@ -37,7 +38,7 @@ is also faster than delivering them, so after an outage, most would otherwise ov
 """
 MAX_TRANSIT_BYTES: Final = 16 * 2**20
 """Reading pauses while this much is neither being delivered nor stored in another queue."""
-_BACKLOG_FULL: Final = HttpResponse(429, {}, b"too many events are waiting for this subscriber")
+_BACKLOG_FULL: Final = HttpResponse(429, {}, OVERFLOW_RESPONSE)
 """Recorded in the dead letter. With this status, it is replayed automatically."""
 
 

@@ -12,6 +12,8 @@ from typing import Any, Final
 from automation.events.refused_outcomes import find_refusal
 from components.manifests.broker import RETRIES
 
+OVERFLOW_RESPONSE: Final = b"too many events are waiting for this subscriber"
+"""It identifies the overflow that any release has stored, so it must not change."""
 MAX_OVERFLOW_RETRIES: Final = RETRIES - 1
 """The most retries that overflow is stored with. A higher count marks a failure, also for 0.4.0."""
 
@@ -128,9 +130,17 @@ def cause_of(attributes: Mapping[str, str]) -> str:
     return _CAUSE_BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
 
 
-def is_overflow(cause: str, retries: object) -> bool:
-    """Return whether a dead letter found its backlog full. A receiver's own 429 comes after all retries."""
-    return cause == QUEUE_FULL and isinstance(retries, int) and retries <= MAX_OVERFLOW_RETRIES
+def is_overflow(attributes: Mapping[str, str], retries: object) -> bool:
+    """Return whether a dead letter found its backlog full, as opposed to getting its receiver's own 429.
+
+    The count alone cannot tell if fewer retries are configured, and a receiver could send the same response.
+    """
+    return (
+        attributes.get("knativeerrorcode") == "429"
+        and attributes.get("knativeerrordata") == base64.b64encode(OVERFLOW_RESPONSE).decode()
+        and isinstance(retries, int)
+        and retries <= MAX_OVERFLOW_RETRIES
+    )
 
 
 def status_with_cause(status: int, response: bytes) -> int:

@@ -14,7 +14,6 @@ from typing import Final
 from automation.dead_letters.causes import (
     MAX_ERROR_DATA_BYTES,
     RETRIES_EXHAUSTED,
-    cause_of,
     is_overflow,
     reason_of_failure,
 )
@@ -62,7 +61,7 @@ def to_stored_message(
     """
     reason = reason_of_failure(letter.attributes)
     is_poison = replay_count(letter.attributes) >= most_replays and not is_overflow(
-        cause_of(letter.attributes), retries
+        letter.attributes, retries
     )
     death_headers: dict[str, str | int] = {
         "x-death-reason": reason,

@@ -207,7 +207,7 @@ def describe(message: AmqpMessage, *, most_replays: int, has_consumer: bool = Fa
     attributes = _attributes(message)
     replays = replay_count(attributes)
     reason = reason_of(message.headers)
-    overflowed = is_overflow(cause_of(attributes), message.headers.get("x-death-count")) or (
+    overflowed = is_overflow(attributes, message.headers.get("x-death-count")) or (
         has_consumer and "type" in attributes and 0 < _count_rejections(message) <= MAX_REJECTIONS
     )
     if overflowed:

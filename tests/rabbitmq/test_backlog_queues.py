@@ -12,6 +12,7 @@ from automation.errors import BacklogFull
 from automation.outbox.cloudevents import structured
 from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import backlog_queue, internal_queue
+from tests.automation.dead_letters.test_overflow import BACKLOG_FULL
 from tests.rabbitmq.conftest import ARGS, Operator
 from tests.rabbitmq.senders import path
 from tests.rabbitmq.sinks import ids, list_dead_letters
@@ -35,7 +36,7 @@ def overflow(publish):
 
     def store(name, function):
         attributes = {"specversion": "1.0", "type": START_EVENT, "source": "network.notifi.acme"}
-        attributes |= {"id": name, "subject": function, "knativeerrorcode": "429"}
+        attributes |= {"id": name, "subject": function} | BACKLOG_FULL
         headers = {f"ce-{key}": value for key, value in attributes.items()} | {"x-death-count": 0}
         publish(name, prefix="", to=("knative-lambda-dlq", "dlq.parser.start"), **headers)
 

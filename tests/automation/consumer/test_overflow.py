@@ -69,8 +69,11 @@ async def test_overflow_is_neither_a_failure_nor_poison(replica, retries, replay
     assert letter.routing_key.startswith(WAITING_KEY)
 
 
-async def test_429_of_a_receiver_is_a_failure(replica):
-    outcome, letter = await receive(replica, START, FUNCTION, RETRIES, has_slot=True)
+@pytest.mark.parametrize("retries", [0, 1, RETRIES])
+async def test_429_of_a_receiver_is_a_failure(replica, retries):
+    replica.config = replace(CONFIG, retries=retries)
+
+    outcome, letter = await receive(replica, START, FUNCTION, retries, has_slot=True)
 
     assert outcome.routing_key == "io.knative.lambda.response.error"
     assert not describe(letter, most_replays=CONFIG.most_replays).is_overflow

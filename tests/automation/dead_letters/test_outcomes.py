@@ -4,6 +4,7 @@ import json
 
 from automation.consumer.function_responses import add_outcome, forbid_retries
 from automation.consumer.http_client import HttpResponse
+from automation.dead_letters.causes import OVERFLOW_RESPONSE
 from automation.dead_letters.model import failure_attributes, to_stored_message
 from automation.dead_letters.outcomes import build_outcome
 from automation.events.field_readers import header_attributes
@@ -64,7 +65,7 @@ def test_scheduler_gets_only_the_outcome_that_no_replay_follows(failure, will_re
 
 def test_dead_letters_without_an_unreported_invocation_have_no_outcome():
     assert report(422) is None, "the function has reported it"
-    assert report(429, b"", retries=0) is None, "overflow has not failed"
+    assert report(429, OVERFLOW_RESPONSE, retries=0) is None, "overflow has not failed"
     assert report(url="http://knative-lambda-builder/") is None, "a copy for another receiver"
     assert report(type=ERROR) is None, "a callback has failed"
 

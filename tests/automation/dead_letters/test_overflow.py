@@ -18,10 +18,12 @@ from tests.automation.dead_letters.test_dead_letters import binary, structured
 from tests.automation.tables import cases
 
 REJECTED = {"x-death": [{"reason": "rejected"}]}
+# The text is not imported, because it must match what earlier releases have stored.
+BACKLOG_FULL = model.failure_attributes(429, "http://f", b"too many events are waiting for this subscriber")
 
 
 def overflow(function, id="e", *, retries=0, age=datetime.timedelta(), body=b"", **attributes):
-    letter = binary(body, id=id, type=START_EVENT, subject=function, knativeerrorcode="429", **attributes)
+    letter = binary(body, id=id, type=START_EVENT, subject=function, **BACKLOG_FULL, **attributes)
     now = datetime.datetime.now(datetime.UTC) - age
     return model.to_stored_message(letter, retries=retries, most_replays=3, now=now)
 
@@ -140,7 +142,7 @@ def test_overflow_never_becomes_poison():
 
 def test_structured_overflow_is_replayed_as_it_was_sent():
     letter = structured(time="2026-01-31T12:00:00Z", data={"order": 17})
-    failed = model.with_failure(letter, model.failure_attributes(429, "http://f", b""))
+    failed = model.with_failure(letter, BACKLOG_FULL)
     message = model.to_stored_message(
         failed, retries=0, most_replays=3, now=datetime.datetime.now(datetime.UTC)
     )
