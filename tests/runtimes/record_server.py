@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import socket
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -30,6 +31,11 @@ class RecordServer(ThreadingHTTPServer):
         """Every attempt to publish an event."""
         self.rejections: list[tuple[int, dict[str, str]]] = []
         """The status and headers of the responses to the next attempts."""
+
+    def ignore_connections(self) -> None:
+        """Leave connection attempts unanswered until `listen`, by filling the socket's backlog."""
+        self.socket.listen(0)
+        socket.create_connection(self.server_address).close()
 
     def listen(self) -> None:
         """Start to serve."""

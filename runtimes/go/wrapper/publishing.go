@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -21,13 +22,13 @@ import (
 // Implements ctx.Value("emit"), which publishes a custom event through the control plane.
 // runtimes/python/wrapper/publishing.py explains the attributes, the limits and the retries.
 
-const emitTimeout, maxEmitErrorBytes = 10 * time.Second, 64 << 10
+const emitTimeout, emitConnectInterval, maxEmitErrorBytes = 10 * time.Second, time.Second, 64 << 10
 
 var (
 	emitRetryDelays       = []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second}
 	permanentEmitStatuses = []int{http.StatusBadRequest, http.StatusForbidden, http.StatusRequestEntityTooLarge}
 	// emitClient has its own transport, because outgoing_requests.go and the function can replace the default one.
-	emitClient = http.Client{Transport: &http.Transport{}}
+	emitClient = http.Client{Transport: &http.Transport{DialContext: dialControlPlane}}
 )
 
 // emitError reports that an event was not published, or that it is unknown whether it was.
@@ -129,4 +130,38 @@ func postEvent(ctx context.Context, address string, body []byte) (int, string, t
 	summary := cmp.Or(document.Error, fmt.Sprintf("the control plane responded with status %d", response.StatusCode))
 	seconds, _ := strconv.Atoi(response.Header.Get("Retry-After"))
 	return response.StatusCode, strings.Join(append([]string{summary}, document.Details...), "; "), time.Duration(seconds) * time.Second
+}
+
+// dialControlPlane starts connection attempts until one succeeds or fails, and returns its result.
+func dialControlPlane(ctx context.Context, network, address string) (net.Conn, error) {
+	type result struct {
+		connection net.Conn
+		err        error
+	}
+	ctx, cancel := context.WithTimeout(ctx, emitTimeout) // a transport keeps dialing after its request has ended
+	defer cancel()
+	results := make(chan result)
+	attempt := func() {
+		// A shared resolver would wait for the lookup that is already in progress.
+		shared := net.DefaultResolver
+		dialer := net.Dialer{Resolver: &net.Resolver{PreferGo: shared.PreferGo, Dial: shared.Dial}}
+		connection, err := dialer.DialContext(ctx, network, address)
+		select {
+		case results <- result{connection, err}:
+		case <-ctx.Done():
+			if err == nil {
+				connection.Close()
+			}
+		}
+	}
+	for {
+		go attempt()
+		select {
+		case first := <-results:
+			return first.connection, first.err
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(emitConnectInterval):
+		}
+	}
 }

@@ -6,17 +6,21 @@
 // works alike in CommonJS, ES modules and bundles.
 
 const { randomUUID } = require('node:crypto');
+const dns = require('node:dns');
 // Captured now, because outgoing_requests and the function's libraries replace `request`.
 const { request: httpRequest } = require('node:http');
 const { MAX_EVENT_BYTES } = require('./limits');
 
 const TIMEOUT_MS = 10_000;
+const CONNECT_INTERVAL_MS = 1000;
+const LOOKUP_THREADS = 2; // libuv queues further lookups, which cannot be canceled and would delay everyone's
 const RETRY_DELAYS_MS = [100, 500, 2000];
 const PERMANENT_STATUSES = [400, 403, 413];
 const MAX_ERROR_CHARACTERS = 500;
 const ATTRIBUTES_HEADER = 'knative-lambda-attributes'; // gives a project's own server the invocation's attributes
 const { FUNCTION_NAME, K_SERVICE, KNATIVE_LAMBDA_RECORDS, KNATIVE_LAMBDA_TRIAL, THIRD_PARTY_ID = '', PARSER_ID = '' } = process.env;
 const request = KNATIVE_LAMBDA_RECORDS?.startsWith('https:') ? require('node:https').request : httpRequest;
+let pendingLookups = 0;
 
 /** An event was not published, or it is unknown whether it was. `retryable` says whether a later attempt may succeed. */
 class EmitError extends Error {
@@ -63,7 +67,7 @@ async function deliver(type, body, signal) {
   if (!KNATIVE_LAMBDA_RECORDS) throw new EmitError(`${prefix}: no control plane is configured; use \`kn-lambda deploy\` or \`kn-lambda dev\``);
   const deadline = performance.now() + TIMEOUT_MS;
   for (const delay of [...RETRY_DELAYS_MS, TIMEOUT_MS]) {
-    const { status, reason, retryAfterMs } = await post(body, Math.max(10, deadline - performance.now()), signal).catch(({ message }) => {
+    const { status, reason, retryAfterMs } = await post(body, deadline, signal).catch(({ message }) => {
       return { status: 0, reason: `the control plane is unavailable: ${message}` };
     });
     if (status === 202) return;
@@ -73,16 +77,45 @@ async function deliver(type, body, signal) {
   }
 }
 
-function post(body, timeout, signal) {
+async function post(body, deadline, signal) {
   const url = new URL(`/publish/${encodeURIComponent(THIRD_PARTY_ID)}/${encodeURIComponent(PARSER_ID)}`, KNATIVE_LAMBDA_RECORDS);
-  const options = { method: 'POST', headers: { 'Content-Type': 'application/cloudevents+json' }, agent: false, timeout, signal };
-  return new Promise((resolve, reject) => {
-    const outgoing = request(url, options, (response) => {
-      const { statusCode: status, headers } = response;
-      const summarize = (chunks) => ({ status, reason: errorMessage(status, Buffer.concat(chunks)), retryAfterMs: 1000 * Number(headers['retry-after']) });
-      resolve(response.toArray().then(summarize));
+  const options = { method: 'POST', headers: { 'Content-Type': 'application/cloudevents+json' }, agent: false, lookup, signal };
+  const response = await sendOnFirstConnection(() => request(url, { ...options, timeout: Math.max(10, deadline - performance.now()) }), body);
+  const { statusCode: status, headers } = response;
+  return { status, reason: errorMessage(status, Buffer.concat(await response.toArray())), retryAfterMs: 1000 * Number(headers['retry-after']) };
+}
+
+/** Start requests until one connects or fails, and resolve to its response. The others have sent nothing by then. */
+function sendOnFirstConnection(createRequest, body) {
+  const attempts = [];
+  let first, timer;
+
+  function select(outgoing) {
+    first ??= outgoing;
+    clearInterval(timer);
+    for (const attempt of attempts) if (attempt !== first) attempt.destroy();
+  }
+
+  return new Promise(function startAttempt(resolve, reject) {
+    const outgoing = createRequest();
+    attempts.push(outgoing);
+    outgoing.on('socket', (socket) => {
+      socket.once('connect', () => select(outgoing));
+      if (socket.connecting) timer ??= setInterval(() => pendingLookups < LOOKUP_THREADS && startAttempt(resolve, reject), CONNECT_INTERVAL_MS);
     });
-    outgoing.on('timeout', () => outgoing.destroy(new Error('timed out'))).on('error', reject).end(body);
+    outgoing.on('error', (error) => {
+      select(outgoing);
+      if (outgoing === first) reject(error);
+    });
+    outgoing.on('timeout', () => outgoing.destroy(new Error('timed out'))).on('response', resolve).end(body);
+  });
+}
+
+function lookup(host, options, callback) {
+  pendingLookups += 1;
+  dns.lookup(host, options, (...result) => {
+    pendingLookups -= 1;
+    callback(...result);
   });
 }
 

@@ -10,10 +10,13 @@ import contextvars
 import http.client
 import json
 import os
+import threading
 import time
 from collections.abc import Mapping
+from concurrent.futures import Future, InvalidStateError, wait
+from functools import partial
 from typing import Any, Protocol
-from urllib.parse import quote, urlsplit
+from urllib.parse import SplitResult, quote, urlsplit
 
 from .events import new_id
 from .limits import MAX_EVENT_BYTES
@@ -21,6 +24,12 @@ from .results import encode_json, invalid_value_path
 
 TIMEOUT_SECONDS = 10.0
 """The time limit of one `emit`, including its retries."""
+CONNECT_INTERVAL_SECONDS = 1.0
+"""Until a connection opens, another attempt starts this often, and the earlier ones continue.
+
+One attempt can use up the time limit: the resolver waits 5 seconds for each lost DNS packet, and a Service
+sends all of TCP's retries to the same unreachable pod. Only the first connection gets the event.
+"""
 RETRY_DELAYS = (0.1, 0.5, 2.0)
 """Seconds before each retry. All attempts have the same event ID."""
 _PERMANENT_STATUSES = (400, 403, 413)
@@ -120,7 +129,7 @@ def _deliver(event_type: str, body: bytes, deadline: float) -> None:
             f"{prefix}: no control plane is configured; use `kn-lambda deploy` or `kn-lambda dev`"
         )
     for delay in (*RETRY_DELAYS, TIMEOUT_SECONDS):
-        status, reason, retry_after = _post(records_url, body, max(0.01, deadline - time.monotonic()))
+        status, reason, retry_after = _post(records_url, body, deadline)
         if status == 202:
             return
         pause, is_retryable = max(delay, retry_after), status not in _PERMANENT_STATUSES
@@ -129,13 +138,11 @@ def _deliver(event_type: str, body: bytes, deadline: float) -> None:
         time.sleep(pause)
 
 
-def _post(records_url: str, body: bytes, seconds: float) -> tuple[int, str, int]:
+def _post(records_url: str, body: bytes, deadline: float) -> tuple[int, str, int]:
     """Return the response's status, error message and Retry-After. The status is 0 without a response."""
-    url = urlsplit(records_url)
-    kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
     function = (quote(os.environ.get(name, ""), safe="") for name in ("THIRD_PARTY_ID", "PARSER_ID"))
     try:
-        with contextlib.closing(kind(url.netloc, timeout=seconds)) as connection:
+        with contextlib.closing(_connect(urlsplit(records_url), deadline)) as connection:
             connection.request("POST", f"/publish/{'/'.join(function)}", body, _HEADERS)
             response = connection.getresponse()
             content = response.read()
@@ -147,6 +154,40 @@ def _post(records_url: str, body: bytes, seconds: float) -> tuple[int, str, int]
         _error_message(response.status, content),
         int(retry_after) if retry_after.isdecimal() else 0,
     )
+
+
+def _connect(url: SplitResult, deadline: float) -> http.client.HTTPConnection:
+    """Return the first connection that opens, or raise the first error."""
+    kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+    first: Future[http.client.HTTPConnection] = Future()
+    while not first.done():
+        attempt = partial(_attempt_connection, kind(url.netloc, timeout=_seconds_until(deadline)), first)
+        try:
+            threading.Thread(target=attempt, name="emit", daemon=True).start()  # A lookup has no timeout.
+        except RuntimeError:  # The interpreter is exiting, or has too many threads.
+            attempt()
+        wait([first], min(CONNECT_INTERVAL_SECONDS, _seconds_until(deadline)))
+        if time.monotonic() >= deadline and first.cancel():
+            raise TimeoutError("timed out while connecting")
+    connection = first.result()
+    connection.sock.settimeout(_seconds_until(deadline))
+    return connection
+
+
+def _attempt_connection(
+    connection: http.client.HTTPConnection, first: Future[http.client.HTTPConnection]
+) -> None:
+    try:
+        connection.connect()
+        first.set_result(connection)
+    except Exception as error:  # It is an InvalidStateError if this attempt is too late.
+        connection.close()
+        with contextlib.suppress(InvalidStateError):
+            first.set_exception(error)
+
+
+def _seconds_until(deadline: float) -> float:
+    return max(0.01, deadline - time.monotonic())
 
 
 def _error_message(status: int, content: bytes) -> str:

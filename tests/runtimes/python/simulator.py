@@ -17,6 +17,7 @@ import sys
 import threading
 import time
 import traceback
+from functools import partial
 from importlib import import_module
 from types import ModuleType, SimpleNamespace
 
@@ -64,6 +65,9 @@ def script_responses(responses):
     """Replace the HTTP client with one that gets the scenario's responses."""
 
     class Connection(http.client.HTTPConnection):
+        def connect(self):
+            self.sock = SimpleNamespace(settimeout=partial(setattr, self, "timeout"), close=lambda: None)
+
         def request(self, method, path, body, headers):
             observe("request", path=path, body=body.decode())
             self.response = responses[path].pop(0) if responses[path][1:] else responses[path][0]
