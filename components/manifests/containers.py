@@ -114,6 +114,15 @@ def restricted_pod(user: int = 1000) -> Manifest:
     }
 
 
+def dns_config() -> Manifest:
+    """Return the resolver options of the pods that accept and deliver events.
+
+    By default, a lost DNS packet costs 5 seconds, and two exceed a connection's timeout. These options retry
+    sooner, and give a slow server the same 10 seconds in total.
+    """
+    return {"options": [{"name": "timeout", "value": "2"}, {"name": "attempts", "value": "5"}]}
+
+
 def parse_millicores(quantity: str | float) -> float:
     """Parse a quantity of CPU, such as `100m` or `1`."""
     text = str(quantity)

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from automation.dead_letters.rabbitmq_connections import CONNECT_SECONDS
 from components.broker import Broker, BrokerArgs
 from components.manifests.amqp_variables import MAX_STORE_RETRY_SECONDS
 from components.manifests.function import START_EVENT
@@ -173,6 +174,14 @@ def test_consumer_delivers_to_flux_what_triggers_would():
     (container,) = with_consumer.raw_inputs(deployment)["spec"]["template"]["spec"]["containers"]
     assert [entry["name"] for entry in container["env"] if is_secret(entry.get("value"))] == ["WEBHOOKS"]
     assert not set(names) & set(with_consumer.requests)
+
+
+@pytest.mark.parametrize("program", ["service", "consumer", "dead-letters"])
+def test_lost_dns_packets_do_not_exceed_connection_timeout(program):
+    options = environment_with(**AMQP).pod(program)["dnsConfig"]["options"]
+    values = {option["name"]: int(option["value"]) for option in options}
+    assert 2 * values["timeout"] < CONNECT_SECONDS
+    assert values["timeout"] * values["attempts"] == 10, "as long as the resolver's default"
 
 
 def test_sink_variables_match_its_settings():
