@@ -93,7 +93,7 @@ class Stream:
                 connection.request("POST", "/", json.dumps({"id": key, "kind": kind}), headers)
                 response = connection.getresponse()
                 body = response.read()
-                error = "" if response.status == 200 else f"{response.status} {body[:300]!r}"
+                error = "" if response.status == 200 else f"{response.status} {body!r}"
             except (OSError, http.client.HTTPException) as failure:
                 error = repr(failure)
         self._requests.append(Request(kind, key, sent_at, error))
@@ -126,4 +126,6 @@ class Stream:
                 lost, repeated = len(accepted) - len(delays), sum(len(times) > 1 for _, times in accepted)
                 longest = max(delays, default=0)
                 yield f"  {name}: {lost} lost, {repeated} repeated, longest delay {longest:.0f} s"
+        for request in self.list_failures()[:3]:  # An assertion's message would cut off the cause.
+            yield f"{request.key}: {request.error}"
         yield f"schedule: {self.count_missing_schedules()} outstanding"
