@@ -9,6 +9,8 @@ from tests.infrastructure.commands import run
 from tests.infrastructure.layout import Layout
 from tests.infrastructure.processes import Process
 
+WORKERS_CGROUP, NETWORK_CGROUP = "kube-workers", "kube-network"
+
 
 def remove_all(layout: Layout) -> None:
     """Kill the containers and their shims. Stop the kubelet first, or it starts them again."""
@@ -37,9 +39,9 @@ def unmount_all(layout: Layout) -> None:
 
 
 def remove_cgroups() -> None:
-    """Remove the pods' empty cgroups, in cgroup v1 or v2."""
-    root = Path("/sys/fs/cgroup")
-    for top in (root / "kubepods", *root.glob("*/kubepods")):
+    """Remove the nodes' empty cgroups, in cgroup v1 or v2."""
+    root, names = Path("/sys/fs/cgroup"), ("kubepods", WORKERS_CGROUP, NETWORK_CGROUP)
+    for top in (top for name in names for top in (root / name, *root.glob(f"*/{name}"))):
         for folder, _, _ in os.walk(top, topdown=False):
             with contextlib.suppress(OSError):  # the kernel keeps a cgroup that is in use
                 os.rmdir(folder)

@@ -6,13 +6,13 @@ network policies. The first node routes between them. Workers have no route to a
 
 import contextlib
 import json
-import os
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.infrastructure import control_plane, cri, host, images, node, policies
 from tests.infrastructure.commands import run, succeeds
+from tests.infrastructure.containers import NETWORK_CGROUP, WORKERS_CGROUP
 from tests.infrastructure.layout import (
     API_PORT,
     BRIDGE,
@@ -25,7 +25,6 @@ from tests.infrastructure.layout import (
 from tests.infrastructure.processes import Supervisor
 
 _NODES = "10.200.0.0/24"
-_CGROUP = "kube-workers"
 _BOOT = """set -e
 for folder in /run /var/lib/kubelet /var/lib/cni /var/log/containers {home}/run/containerd {home}/run/runc \\
   {home}/run/pod-addresses; do mkdir -p $folder; mount -t tmpfs tmpfs $folder; done
@@ -82,11 +81,10 @@ class Worker:
         self._write_files()
         self._connect()
         for hierarchy in _list_cgroup_hierarchies():
-            for folder in (hierarchy / _CGROUP, hierarchy / _CGROUP / self.name):
+            for folder in (hierarchy / WORKERS_CGROUP, hierarchy / WORKERS_CGROUP / self.name):
                 folder.mkdir(exist_ok=True)
                 for name in ("cpuset.cpus", "cpuset.mems") if hierarchy.name == "cpuset" else ():
                     (folder / name).write_text((hierarchy / name).read_text())
-            _share_cpu(hierarchy, len(list_workers(self.cluster)))
         script = _BOOT.format(
             home=layout.home,
             bin=self.cluster.bin,
@@ -104,6 +102,7 @@ class Worker:
         if node.PAUSE_IMAGE not in images.list_images(layout):
             images.import_program(layout, node.PAUSE_IMAGE, node.pause_program(self.cluster))
         supervisor.wait_until("init", lambda: control_plane.get(self.cluster, f"/api/v1/nodes/{self.name}"))
+        _share_cpu(self.cluster)
 
     def power_off(self) -> None:
         """End all processes of the node. As with a real machine, no peer sees its connection close."""
@@ -154,7 +153,7 @@ class Worker:
         for name in ("containerd.toml", "kubelet.yaml", "cni/10-bridge.conflist"):
             text = (source / name).read_text()
             (target / name).write_text(text.replace(str(source), str(target)).replace(POD_CIDR, self.pods))
-        changes = {"address": self.address, "cgroupRoot": f"/{_CGROUP}/{self.name}"}
+        changes = {"address": self.address, "cgroupRoot": f"/{WORKERS_CGROUP}/{self.name}"}
         config = self.layout.kubelet_config
         config.write_text(json.dumps(json.loads(config.read_text()) | changes))
         self.layout.kubeconfig.touch(mode=0o600)
@@ -167,14 +166,8 @@ def list_workers(cluster: Layout) -> list[Worker]:
 
 
 def remove_all(cluster: Layout) -> None:
-    if not (workers := list_workers(cluster)):
-        return
-    for worker in workers:
+    for worker in list_workers(cluster):
         worker.remove()
-    for hierarchy in _list_cgroup_hierarchies():
-        for folder, _, _ in os.walk(hierarchy / _CGROUP, topdown=False):
-            with contextlib.suppress(OSError):  # the kernel keeps a cgroup that is in use
-                os.rmdir(folder)
 
 
 def _list_cgroup_hierarchies() -> list[Path]:
@@ -182,8 +175,29 @@ def _list_cgroup_hierarchies() -> list[Path]:
     return [Path(mount[1]) for mount in mounts if mount[2] in ("cgroup", "cgroup2")]
 
 
-def _share_cpu(hierarchy: Path, workers: int) -> None:
-    """Give each worker the CPU weight of the first node's pods, which would otherwise starve them."""
-    for name, maximum in (("cpu.shares", 262_144), ("cpu.weight", 10_000)):  # cgroup v1 and v2
-        if (first := hierarchy / "kubepods" / name).exists():
-            (hierarchy / _CGROUP / name).write_text(str(min(workers * int(first.read_text()), maximum)))
+def _share_cpu(cluster: Layout) -> None:
+    """Give each worker the CPU weight of the first node's pods, which would otherwise starve them.
+
+    All nodes' kube-proxy and policy agent together get as much as the workers. Each DNS query and each new
+    connection waits for an agent, so starving it would stall requests whenever many pods start or stop.
+    """
+    network_programs = {(cluster.bin / name).resolve() for name in ("kube-proxy", policies.COMPONENT)}
+    for hierarchy in _list_cgroup_hierarchies():
+        for name, maximum in (("cpu.shares", 262_144), ("cpu.weight", 10_000)):  # cgroup v1 and v2
+            if not (first := hierarchy / "kubepods" / name).exists():
+                continue
+            weight = min(len(list_workers(cluster)) * int(first.read_text()), maximum)
+            (hierarchy / NETWORK_CGROUP).mkdir(exist_ok=True)
+            for cgroup in (WORKERS_CGROUP, NETWORK_CGROUP):
+                (hierarchy / cgroup / name).write_text(str(weight))
+            for pid in _list_pids(network_programs):
+                (hierarchy / NETWORK_CGROUP / "cgroup.procs").write_text(pid)
+
+
+def _list_pids(programs: set[Path]) -> list[str]:
+    pids = []
+    for link in Path("/proc").glob("[0-9]*/exe"):
+        with contextlib.suppress(OSError):  # the process has ended, or belongs to the kernel
+            if link.readlink() in programs:
+                pids.append(link.parent.name)
+    return pids

@@ -59,12 +59,19 @@ def install(folder: Path, *packages: str) -> None:
 @contextmanager
 def resolving(server: Server, image: str, folder: Path) -> Iterator[None]:
     """Run a DNS at the kubelet's cluster DNS address, so that pods can resolve Services."""
-    (node, *_) = server.call("/api/v1/nodes")["items"]
+    (node, *workers) = server.call("/api/v1/nodes")["items"]
     kubelet = server.call(f"/api/v1/nodes/{node['metadata']['name']}/proxy/configz")["kubeletconfig"]
     config = {"name": "config", "configMap": {"name": "coredns"}}
     container = {
         "command": ["coredns", "-conf", "/etc/coredns/Corefile"],
-        "readinessProbe": {"httpGet": {"path": "/ready", "port": 8181}, "periodSeconds": 1},
+        # A drain starts many pods at once, and would starve the DNS without kubeadm's request for it.
+        # A single node has no CPU to spare.
+        "resources": {"requests": {"cpu": "100m" if workers else "1m", "memory": "16Mi"}},
+        "readinessProbe": {
+            "httpGet": {"path": "/ready", "port": 8181},
+            "periodSeconds": 1,
+            "timeoutSeconds": 10,  # A slow response must not remove the only replica from its Service.
+        },
         "volumeMounts": [{"name": "config", "mountPath": "/etc/coredns"}],
     }
     dns = pod("kube-system", "coredns", image, folder, {"dns": container})
