@@ -32,9 +32,12 @@ settings.register_profile(
 )
 settings.load_profile("quick")
 
-# Shells start background jobs so that they ignore Ctrl-C, and the programs under test would inherit it.
+# Background jobs ignore Ctrl-C, and `nohup` ignores hangups. The programs under test would inherit that,
+# but they do not inherit a handler.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 # Go programs, such as the compiler and Pulumi's CLI, start a fifth faster if they collect garbage less often.
 os.environ.setdefault("GOGC", "400")

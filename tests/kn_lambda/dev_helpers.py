@@ -14,13 +14,6 @@ from tests.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 AVAILABLE = r"is available at (\S+);"
-AS_A_SHELL = """
-import runpy, signal
-signal.signal(signal.SIGINT, signal.default_int_handler)
-signal.signal(signal.SIGHUP, signal.SIG_DFL)
-runpy.run_module("kn_lambda", run_name="__main__")
-"""
-"""Restores the signals, which the test runner may ignore and children would inherit."""
 
 
 class Dev:
@@ -30,7 +23,7 @@ class Dev:
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"]))
         port_flags = () if has_default_port else ("--port=0",)
         self.process = subprocess.Popen(
-            [sys.executable, "-c", AS_A_SHELL, "dev", folder, *port_flags, *arguments],
+            [sys.executable, "-m", "kn_lambda", "dev", folder, *port_flags, *arguments],
             env=os.environ | {"PATH": path, "PYTHONPATH": str(ROOT), "no_proxy": "*"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -24,7 +24,6 @@ from kn_lambda.errors import Exit
 from kn_lambda.project.project_files import list_files
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import CALL, Like, containing, ctrl_c, handlers, write_files
-from tests.kn_lambda.dev_helpers import AS_A_SHELL
 from tests.on_the_path import needs
 from tests.registries import serving
 from tests.runtimes.versions import Missing, packages
@@ -119,7 +118,7 @@ def test_no_process_outlives_dev(by, status, tmp_path):
     code = f"import fcntl, subprocess\nfcntl.flock(lock := open('{tmp_path}/lock', 'w'), fcntl.LOCK_EX)\n"
     child = "" if by == signal.SIGKILL else "subprocess.Popen(['sleep', '600'], pass_fds=[lock.fileno()])"
     folder = write_files(tmp_path / "hello", returning(1, code + child))
-    command = [sys.executable, "-c", AS_A_SHELL, "dev", folder, "-o", "json", "--event={}", "--port=0"]
+    command = [sys.executable, "-m", "kn_lambda", "dev", folder, "-o", "json", "--event={}", "--port=0"]
     with subprocess.Popen(command, env=os.environ | {"TMPDIR": tmp_path}, stdout=subprocess.PIPE) as running:
         try:
             assert json.loads(running.stdout.readline())["result"]["body"] == 1
