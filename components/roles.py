@@ -8,6 +8,7 @@ import pulumi
 from pulumi_aws import eks, iam
 
 from components import naming
+from components.cluster_checks import is_inspection
 from components.kubernetes_objects import BaseComponent
 from components.manifests import iam as manifests
 from components.manifests import rbac
@@ -34,7 +35,7 @@ class RolesArgs:
     build_role_arn: pulumi.Input[str] = ""
     """Existing role of build pods. If empty, one is created."""
     oidc_provider_arn: pulumi.Input[str] = ""
-    """The cluster's OIDC provider in IAM. If empty, one is created from `oidc_issuer_url`."""
+    """The cluster's OIDC provider in IAM. If empty, it is found or created from `oidc_issuer_url`."""
     oidc_issuer_url: pulumi.Input[str] = ""
     """The cluster's issuer of service account tokens, an https URL."""
     pod_identity: bool = False
@@ -69,13 +70,7 @@ class Roles(BaseComponent):
         super().__init__("Roles", name, opts)
         self._args, self._provider_arn = args, pulumi.Output.from_input(args.oidc_provider_arn)
         if not (args.oidc_provider_arn or args.pod_identity):
-            self._provider_arn = iam.OpenIdConnectProvider(
-                f"{name}-oidc",
-                url=args.oidc_issuer_url,
-                client_id_lists=[manifests.AUDIENCE],
-                # A cluster has one provider, which the roles of its add-ons and other stacks trust too.
-                opts=pulumi.ResourceOptions(parent=self, retain_on_delete=True),
-            ).arn
+            self._provider_arn = self._ensure_oidc_provider(f"{name}-oidc").arn
         service = _Account("service", "builder", args.namespace, rbac.SERVICE_ACCOUNT)
         build = _Account("build", "kaniko", args.namespace, rbac.BUILD_ACCOUNT)
         gitops = _Account("gitops", "gitops", args.gitops_namespace, GITOPS_ACCOUNT)
@@ -90,6 +85,19 @@ class Roles(BaseComponent):
             build_role_arn=build_arn,
             gitops_role_arn=self._create_role(gitops, manifests.gitops_policy),
         )
+
+    def _ensure_oidc_provider(self, name: str) -> iam.OpenIdConnectProvider:
+        """Create the issuer's provider, unless IAM has one.
+
+        The roles of the cluster's add-ons and other stacks trust it too, so it is never changed or deleted.
+        """
+        issuer = self._args.oidc_issuer_url
+        opts = pulumi.ResourceOptions(parent=self, retain_on_delete=True)
+        if arn := _find_oidc_provider(issuer, self):
+            # A read under the same name ends the stack's ownership. Omitting the resource would delete a
+            # provider that was created without `retain_on_delete`, as releases up to 0.4 did.
+            return iam.OpenIdConnectProvider.get(name, arn, opts)
+        return iam.OpenIdConnectProvider(name, url=issuer, client_id_lists=[manifests.AUDIENCE], opts=opts)
 
     def _create_role(
         self, account: _Account, build_policy: Callable[[manifests.Places], Manifest]
@@ -133,6 +141,20 @@ class Roles(BaseComponent):
             role_arn=role_arn,
             opts=self._child(),
         )
+
+
+def _find_oidc_provider(issuer: pulumi.Input[str], parent: pulumi.Resource) -> str | None:
+    """Return the ARN of an issuer's provider, if it is known to exist."""
+    # An output cannot decide which resources are declared, and an inspection has no cloud credentials.
+    if not isinstance(issuer, str) or is_inspection():
+        return None
+    try:
+        arn: str = iam.get_open_id_connect_provider(url=issuer, opts=pulumi.InvokeOptions(parent=parent)).arn
+    except Exception as error:  # The SDK raises no narrower class.
+        # Credentials may be allowed to create a provider, but not to list them. IAM rejects a duplicate.
+        pulumi.log.debug(f"no OIDC provider was found for {issuer}: {error}", parent)
+        return None
+    return arn
 
 
 def _trust_pod_identity(account: _Account, cluster: str) -> Manifest:

@@ -76,9 +76,9 @@ class AwsSettings(Group):
     oidc_issuer_url: str = setting(values.https_url, "")
     """The cluster's issuer of service account tokens.
 
-    Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider. The whole cluster
-    shares it, so `destroy` keeps it. If a later `up` fails with `EntityAlreadyExists`, replace this key with
-    `awsEksCluster` or `awsOidcProviderArn`.
+    Set it instead of `awsOidcProviderArn` to have the stack create the OIDC provider, unless IAM has one.
+    The whole cluster shares it, so `destroy` keeps it. Finding an existing provider needs the permission
+    `iam:ListOpenIDConnectProviders`, and a URL that is not a Pulumi output.
     """
     pod_identity: bool | None = setting(values.flag, None)
     """Whether the stack creates its IAM roles for EKS Pod Identity, instead of for an OIDC provider.

@@ -149,6 +149,5 @@ def test_destroy_leaves_nothing_on_either_side(server: Server, production: Produ
     assert production.aws("s3").list_buckets()["Buckets"] == []
     assert production.aws("ecr").describe_repositories()["repositories"] == []
     assert production.aws("iam").list_roles()["Roles"] == []
-    (shared,) = production.aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
-    production.aws("iam").delete_open_id_connect_provider(OpenIDConnectProviderArn=shared["Arn"])
-    assert set(production.up()) == {"create"}
+    assert len(production.aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
+    assert set(production.up()) == {"create", "read"}

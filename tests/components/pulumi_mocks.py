@@ -17,7 +17,7 @@ import pulumi
 from google.protobuf import json_format
 from pulumi.runtime import settings
 from pulumi.runtime.mocks import MockMonitor
-from pulumi.runtime.proto import ReadResourceResponse, RegisterResourceResponse
+from pulumi.runtime.proto import InvokeResponse, ReadResourceResponse, RegisterResourceResponse
 
 from components.settings import KEYS, PlatformSettings
 from engine.program import sdk_shortcuts
@@ -53,6 +53,9 @@ class Declared(MockMonitor):
             metadata = dict(inputs["metadata"].items())
             response.id = f"{metadata.get('namespace', '')}/{metadata['name']}"
         return response
+
+    def Invoke(self, request):
+        return InvokeResponse(failures=[{"reason": "the account is empty"}])
 
     def ReadResource(self, request):
         """Return a Service that another stack created."""

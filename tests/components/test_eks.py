@@ -62,6 +62,7 @@ WITH_CONSUMER_AND_ALERTS = {
     "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
     "platform-observability-rules": "update",
 }
+READS_OIDC_PROVIDER = {"platform-roles-oidc": "read"}
 
 
 class Project:
@@ -176,13 +177,33 @@ def test_two_stacks_fit_in_one_account(project, oidc_provider, tmp_path, capfd):
     second.configure(**keys, awsOidcIssuerUrl=issuer).up()
 
     second_names = list_names() - first_names
-    assert (len(first_names), len(second_names), second.preview()) == (8, 8, {})
+    assert (len(first_names), len(second_names), second.preview()) == (8, 8, READS_OIDC_PROVIDER)
     assert second.list_used_names() | {"own-name"} < second_names
     assert len(connect("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
 
     second.run("destroy", "--yes", "--skip-preview")
     assert list_names() == first_names
     assert len(connect("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]) == 1
+
+
+@pytest.mark.long
+def test_oidc_provider_of_0_4_survives_an_upgrade_and_a_reinstallation(project, oidc_provider, tmp_path):
+    iam, identity = connect("iam"), {"OpenIDConnectProviderArn": oidc_provider}
+    iam.delete_open_id_connect_provider(**identity)
+    project.configure(**ON_EKS, awsOidcIssuerUrl=create_cluster("second"))
+    deploy_with(extract_release("da19005a", tmp_path / "release"), project)
+    tags = [{"Key": "owner", "Value": "cluster"}]
+    iam.tag_open_id_connect_provider(Tags=tags, **identity)
+    names = list_names()
+
+    assert {name: op for name, op in project.preview().items() if "-roles-" in name} == READS_OIDC_PROVIDER
+    project.up()
+    project.run("preview", "--expect-no-changes")
+    project.run("destroy", "--yes", "--skip-preview")
+    project.up()
+
+    assert list_names() == names
+    assert iam.list_open_id_connect_provider_tags(**identity)["Tags"] == tags
 
 
 @pytest.mark.long

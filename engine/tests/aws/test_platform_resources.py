@@ -36,7 +36,7 @@ def account_resources(cloud: Cloud) -> list[Any]:
 
 def test_creates_as_previewed_and_is_idempotent(cloud: Cloud) -> None:
     planned = cloud.preview(environment_program())
-    assert cloud.requests == []
+    assert cloud.requests == [("list_open_id_connect_providers", {})]
 
     created = cloud.up(environment_program())
     again = cloud.up(environment_program())
@@ -221,13 +221,29 @@ def test_destroy_requires_disabling_protection(cloud: Cloud) -> None:
 
     # Without a preview, the refusal comes after the stack has released its OIDC provider.
     (provider,) = cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
-    retained = {"awsOidcIssuerUrl": "", "awsOidcProviderArn": provider["Arn"]}
-    cloud.up(environment_program(storageProtect="false", **retained))
+    cloud.up(environment_program(storageProtect="false"))
     assert_roles_trust_oidc_provider(cloud)
     cloud.destroy()
 
     assert cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"] == [provider]
     assert account_resources(cloud) == []
+
+
+def test_up_after_destroy_reuses_the_oidc_provider_unchanged(cloud: Cloud) -> None:
+    program = environment_program(storageProtect="false")
+    cloud.up(program)
+    cloud.destroy()
+    (provider,) = cloud.call("iam", "list_open_id_connect_providers")["OpenIDConnectProviderList"]
+    identity = {"OpenIDConnectProviderArn": provider["Arn"]}
+    tags = [{"Key": "owner", "Value": "cluster"}]
+    cloud.call("iam", "tag_open_id_connect_provider", Tags=tags, **identity)
+
+    cloud.up(program)
+
+    assert_roles_trust_oidc_provider(cloud)
+    assert changes(cloud.up(program)) == {}
+    cloud.destroy()
+    assert cloud.call("iam", "list_open_id_connect_provider_tags", **identity)["Tags"] == tags
 
 
 @pytest.mark.parametrize(("environment", "emptied"), [("dev", True), ("prd", False)])
