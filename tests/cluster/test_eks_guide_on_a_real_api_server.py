@@ -35,6 +35,7 @@ from tests.components.eks_account import CLUSTER, REGION, connect, list_names, r
 from tests.components.pulumi_mocks import ROOT
 from tests.contract.plugin import Servicer, serve_plugin
 from tests.on_the_path import needs
+from tests.releases import extract_release
 
 pytestmark = [
     pytest.mark.cluster,
@@ -221,3 +222,29 @@ def test_example_composes_a_cluster_the_platform_and_a_function(
 
     assert empty_cluster.call("/apis/operator.knative.dev/v1beta1/knativeservings")["items"]
     assert not empty_cluster.exists(f"/api/v1/namespaces/{NAMESPACE}")
+
+
+@needs_pulumi
+@pytest.mark.parametrize("creator", ["da19005a", "HEAD"])
+def test_oidc_provider_survives_destroy_and_is_reused(creator, shell, oidc_provider, tmp_path):
+    iam = connect("iam")
+    iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=oidc_provider)
+    source = ROOT if creator == "HEAD" else extract_release(creator, tmp_path / "release")
+    (project := tmp_path / "project").mkdir()
+    (project / "Pulumi.yaml").write_text("name: roles\nruntime: python\n")
+    (project / "__main__.py").write_text(
+        "from engine.tests.aws.environments import environment_program\nenvironment_program('dev')()\n"
+    )
+    up = "pulumi up --yes --skip-preview"
+    shell(project, f"pulumi stack init dev; pulumi config set aws:region {REGION}; PYTHONPATH={source} {up}")
+    (provider,) = iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]
+    identity, tags = {"OpenIDConnectProviderArn": provider["Arn"]}, [{"Key": "owner", "Value": "cluster"}]
+    iam.tag_open_id_connect_provider(Tags=tags, **identity)
+    names = list_names()
+
+    shell(project, f"{up}; pulumi preview --expect-no-changes; pulumi destroy --run-program --yes")
+    assert not list_names()
+    shell(project, up)
+
+    assert list_names() == names
+    assert iam.list_open_id_connect_provider_tags(**identity)["Tags"] == tags
