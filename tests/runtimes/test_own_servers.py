@@ -76,6 +76,11 @@ def test_server_sees_address_and_scheme_of_client(common, language):
     assert_reports_client(common(project(COMMANDS[language]), **OWN))
 
 
+@only(*COMMANDS)
+def test_server_starts_during_unfinished_line_of_output(run, language):
+    assert_reports_client(run(project(f"printf loading; {COMMANDS[language]}"), **OWN))
+
+
 @pytest.mark.long
 @pytest.mark.downloads
 @pytest.mark.parametrize(
