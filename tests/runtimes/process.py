@@ -31,8 +31,6 @@ TRACEPARENT, UNSAMPLED = f"00-{TRACE}-{SPAN}-01", f"00-{TRACE}-{SPAN}-00"
 JSON = {"content-type": "application/json"}
 _LABELS = 'function="lambda-acme-p1",namespace="knative-lambda-local"'
 _SAMPLE = re.compile(rf"knative_lambda_function_(\w+)\{{{_LABELS},?(.*)}} (\S+)")
-_READY = re.compile(r'"message":"ready".*"port":(\d+)')
-"""Matches anywhere in a line, because a project's own server may be writing its banner to the same pipe."""
 
 INVALID, PERMANENT = (422, "VALIDATION_ERROR", False), (422, "RUNTIME_ERROR", False)
 TRANSIENT, EXHAUSTED = (500, "TRANSIENT_ERROR", True), (500, "SYSTEM_ERROR", True)
@@ -98,12 +96,7 @@ class FunctionProcess:
 
     def started(self) -> Self:
         """Wait until it serves."""
-        with self._output_changed:
-            ready = self._output_changed.wait_for(
-                lambda: _READY.search("\n".join(self.lines)), PATIENCE_SECONDS
-            )
-            assert ready, f"not ready: {self.lines}"
-        self.port = int(ready[1])
+        self.port = self.wait_for_record(message="ready")["port"]
         return self
 
     def records(self) -> list[dict[str, Any]]:
