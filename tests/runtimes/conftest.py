@@ -50,7 +50,7 @@ class Functions(contextlib.ExitStack):
             elif isinstance(code, Path):
                 function = runtime.start_folder(code, env)
             elif language == "python":
-                function = Function(self._folders.mktemp("code"), code, env)
+                function = Function(self._folders.mktemp("code"), code, env, runtime.command[0])
             else:
                 function = runtime.start_folder(write(self._folders.mktemp("code"), code), env)
             return self.enter_context(contextlib.closing(function))

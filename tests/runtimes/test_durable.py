@@ -7,6 +7,7 @@ import contextlib
 import hashlib
 import json
 import signal
+import sysconfig
 import tempfile
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -31,6 +32,8 @@ from tests.servers import serve_in_thread
 from tests.service.otlp import Collector
 from tests.waiting import eventually
 
+PYTHON_SDK = sysconfig.get_path("purelib")
+"""The folder with the pinned SDK. An interpreter that RUNTIMES selects does not have it."""
 BOTH = ["python", "nodejs"]
 ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
 RUN = {"DurableExecutionArn": ARN, "CheckpointToken": "t"}
@@ -201,6 +204,8 @@ def start_with_sdk(run, language, files, **variables):
     env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
     if language == "nodejs":
         env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
+    else:
+        env["PYTHONPATH"] = PYTHON_SDK
     return run(files, **{"DURABLE": "replays", **env, **variables})
 
 
@@ -342,7 +347,8 @@ def handler(event, context):
 @only("python")
 def test_checkpoint_of_a_failed_step_has_no_secret(run, service):
     service.status, service.asked = 200, []
-    function = run({"parser.py": FAILING_STEP}, KEY="12345678", KNATIVE_LAMBDA_SECRETS="KEY", **service.env)
+    variables = {"KEY": "12345678", "KNATIVE_LAMBDA_SECRETS": "KEY", "PYTHONPATH": PYTHON_SDK}
+    function = run({"parser.py": FAILING_STEP}, **variables, **service.env)
     state = {"Operations": [{"Id": "r-1", "Type": "EXECUTION", "Status": "STARTED"}]}
 
     assert function.send({**RUN, "InitialExecutionState": state}).result["Result"] == '"[redacted]"'

@@ -1,7 +1,7 @@
 """Runs a Python function with the wrapper, code and environment laid out as in its image."""
 
+import subprocess
 import sys
-import venv
 from pathlib import Path
 
 from tests.runtimes.process import FunctionProcess
@@ -14,12 +14,18 @@ INSTALLED = ("site-packages/", "bin/")
 class Function(FunctionProcess):
     """One wrapper process over files of a parser."""
 
-    def __init__(self, folder: Path, files: dict[str, str], env: dict[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        files: dict[str, str],
+        env: dict[str, str] | None = None,
+        python: str = sys.executable,
+    ) -> None:
         add_wrapper("python", folder)
         (folder / "code").mkdir()
-        python, folders = sys.executable, {}
+        folders = {}
         if any(name.startswith(INSTALLED) for name in files):
-            venv.EnvBuilder(symlinks=True).create(folder / "venv")
+            subprocess.run([python, "-m", "venv", "--without-pip", folder / "venv"], check=True)
             python = f"{folder}/venv/bin/python"
             (library,) = folder.glob("venv/lib/python*")
             folders = {"site-packages": library, "bin": folder / "venv"}
