@@ -283,6 +283,7 @@ class Automation:
             backend=deps.outcome_sink,
             find_sender=senders.find,
             get_state=self._states.get_async,
+            is_tenant_deleted=lambda tenant: deps.tenants.get(tenant).is_gone,
             settings=settings,
             system=system,
         )

@@ -131,7 +131,7 @@ class Dependencies:
     # Optional dependencies.
     outbox: Outbox | None = None
     """None means that no events are sent."""
-    outcome_sink: OutcomeSink | None = None
+    outcome_sink: AsyncEventSink | None = None
     scheduler: OutcomeSink | None = None
     dead_letters: DeadLetterSink | None = None
     """Stores events that cannot be delivered to functions."""

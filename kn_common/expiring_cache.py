@@ -21,7 +21,17 @@ class ExpiringCache(Generic[Key, Value]):
         self._system = system
         self._entries = OrderedDict[Key, tuple[float, Value]]()
         """Expiry times and values, in the order in which they expire."""
-        self._lock = system.lock()
+        self._lock = REAL.lock()  # Nothing waits while it is held.
+
+    def __len__(self) -> int:
+        self._remove_expired()
+        return len(self._entries)
+
+    def values(self) -> list[Value]:
+        """Return the values that have not expired."""
+        self._remove_expired()
+        with self._lock:
+            return [value for _, value in self._entries.values()]
 
     def get(self, key: Key) -> Value | None:
         """Return a value, or None if it is unknown or has expired."""
@@ -35,10 +45,8 @@ class ExpiringCache(Generic[Key, Value]):
 
     def put(self, key: Key, value: Value) -> Value:
         """Store a value and return it."""
+        now = self._remove_expired()
         with self._lock:
-            now = self._system.monotonic()
-            while self._entries and next(iter(self._entries.values()))[0] <= now:
-                self._entries.popitem(last=False)
             self._entries[key] = now + self._seconds, value
             self._entries.move_to_end(key)
         return value
@@ -52,3 +60,10 @@ class ExpiringCache(Generic[Key, Value]):
         """Remove all values."""
         with self._lock:
             self._entries.clear()
+
+    def _remove_expired(self) -> float:
+        now = self._system.monotonic()
+        with self._lock:
+            while self._entries and next(iter(self._entries.values()))[0] <= now:
+                self._entries.popitem(last=False)
+        return now

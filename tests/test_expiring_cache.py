@@ -62,3 +62,11 @@ def test_clear_removes_values(cache):
     cache.put("key", "value")
     cache.clear()
     assert cache.get("key") is None
+
+
+def test_length_and_values_omit_expired_entries(cache, clock):
+    cache.put("old", "first")
+    clock.seconds += 5
+    cache.put("new", "second")
+    clock.seconds += 5
+    assert (len(cache), cache.values()) == (1, ["second"])

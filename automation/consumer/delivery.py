@@ -18,7 +18,7 @@ from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.memory import Memory
 from automation.consumer.messages import Progress
 from automation.consumer.outbox import Outbox
-from automation.consumer.outcome_retries import MAX_OUTAGE_RETRIES, MAX_OUTAGE_SECONDS, compute_limit
+from automation.consumer.outcome_retries import MAX_OUTAGE_SECONDS, compute_limit
 from automation.consumer.replica import Replica
 from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
@@ -180,8 +180,9 @@ class Deliveries:
         if tenant is not None and (step := self._replica.outcomes.record_failure(tenant, response.status)):
             if self._replica.system.time() - progress.started_at > MAX_OUTAGE_SECONDS:
                 return None
-            used = count if count <= MAX_OUTAGE_RETRIES else count - 1
-            return _Retry(used, max(step, count), holds_slot=Subscriber(slot).is_isolated)
+            # The last retry remains, because a failure at the end of an outage can look like a refusal.
+            used = count if count < self._config.retries else max(1, count - 1)
+            return _Retry(used, step, holds_slot=Subscriber(slot).is_isolated)
         if is_retryable_status(response.status) and count <= self._max_retries(target, response):
             return _Retry(count, count, holds_slot=tenant is None)
         return None

@@ -19,31 +19,23 @@ from automation.dead_letters.causes import is_retryable_status
 from automation.errors import OutcomeRefused
 from components.manifests.trigger import MAX_PARALLELISM
 from components.settings.delivery import RESPONSES
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
-MAX_OUTAGE_RETRIES: Final = 2
-"""How many of an outcome's retries an outage uses up. The others remain for a receiver that is recovering."""
 MAX_OUTAGE_SECONDS: Final = 24 * 3600.0
 """Then an outcome becomes a dead letter. Without other outcomes, a refusal looks like an outage for ever."""
 _ISOLATION_SECONDS: Final = 60.0
 """Longer than the longest backoff, so that every retry finds its tenant isolated."""
 _MIN_SLOTS: Final = 2
-_LASTING_OUTAGE_SECONDS: Final = 2.0
-"""The first failure of a refused outcome also looks like an outage."""
-_PROBE_SECONDS: Final = 60.0
+_MAX_BALANCE: Final = 10
 
 
 @dataclass
 class _Isolation:
-    ends_at: float = 0.0
     refused_until: float = 0.0
-    recovering_until: float = 0.0
+    balance: int = 0
+    """Recent refusals minus successes. One refused outcome does not make a tenant refused."""
     outage_started_at: float | None = None
-
-    def confirm_outage(self, now: float) -> None:
-        """Disregard earlier refusals if an outage has lasted."""
-        if self.outage_started_at is not None and now - self.outage_started_at >= _LASTING_OUTAGE_SECONDS:
-            self.refused_until, self.recovering_until = 0.0, self.ends_at
 
 
 class OutcomeRetries:
@@ -53,41 +45,38 @@ class OutcomeRetries:
         self._config = config
         self._backlogs = backlogs
         self._system = system
-        self._isolations: dict[str, _Isolation] = {}
-        """By tenant, in the order in which they end."""
+        self._isolations = ExpiringCache[str, _Isolation](_ISOLATION_SECONDS, system)
         self._probe_at: float | None = None
 
     def find_subscriber(self, tenant: str) -> Subscriber | None:
         """Return the subscriber for a tenant's outcomes, if the tenant is isolated."""
-        return Subscriber(ISOLATED_OUTCOMES + tenant) if self._find(tenant) else None
+        return Subscriber(ISOLATED_OUTCOMES + tenant) if self._isolations.get(tenant) else None
 
     def record_success(self, tenant: str) -> None:
         """Note that an outcome was accepted."""
-        if isolation := self._find(tenant):
-            isolation.outage_started_at = None
+        if isolation := self._isolations.get(tenant):
+            isolation.outage_started_at, isolation.balance = None, max(isolation.balance - 1, -_MAX_BALANCE)
 
     def record_failure(self, tenant: str, status: int) -> int:
         """Isolate a tenant. During an outage, return the step of the backoff, and otherwise 0.
 
         The step grows with the outage's duration, so that new outcomes do not start again with short delays.
         """
-        isolation, now = self._find(tenant) or _Isolation(), self._system.monotonic()
-        isolation.ends_at = now + _ISOLATION_SECONDS
-        self._isolations[tenant] = self._isolations.pop(tenant, isolation)
+        isolation = self._isolations.put(tenant, self._isolations.get(tenant) or _Isolation())
+        now = self._system.monotonic()
         if not _is_outage(status):
-            isolation.outage_started_at, isolation.refused_until = None, isolation.ends_at
+            isolation.outage_started_at, isolation.balance = None, min(isolation.balance + 1, _MAX_BALANCE)
+            isolation.refused_until = now + _ISOLATION_SECONDS
             return 0
         if isolation.outage_started_at is None:
             isolation.outage_started_at = now
-        isolation.confirm_outage(now)
         first_waits = (now - isolation.outage_started_at) / (self._config.first_wait_seconds or 1)
         return int(1 + first_waits).bit_length()
 
     def is_overflow_refused(self, tenant: str) -> bool:
-        """Return whether refusals have filled a tenant's backlog, rather than a recent outage."""
-        isolation, now = self._find(tenant) or _Isolation(), self._system.monotonic()
-        isolation.confirm_outage(now)  # No further failure does that while backoffs hold all slots.
-        return isolation.recovering_until <= now < isolation.refused_until
+        """Return whether a tenant's share applies to its overflow. It never does during an outage."""
+        isolation = self._isolations.get(tenant)
+        return isolation is not None and isolation.outage_started_at is None and self._is_refused(tenant)
 
     def admit(self, tenant: str) -> bool:
         """Return whether to accept an event that can invoke a tenant's functions or, without one, anyone's.
@@ -99,15 +88,15 @@ class OutcomeRetries:
         if has_room or tenant:
             return has_room
         if self._probe_at is None:
-            self._probe_at = now + _PROBE_SECONDS
+            self._probe_at = now + _ISOLATION_SECONDS
         elif now >= self._probe_at:
             self._probe_at = None
         return self._probe_at is None
 
     def _is_refused(self, tenant: str) -> bool:
-        """Return whether a working receiver has recently refused one of a tenant's outcomes."""
-        isolation = self._find(tenant)
-        return isolation is not None and self._system.monotonic() < isolation.refused_until
+        """Return whether a working receiver has recently refused most of a tenant's callbacks."""
+        isolation = self._isolations.get(tenant) or _Isolation()
+        return isolation.balance > 0 and self._system.monotonic() < isolation.refused_until
 
     def _has_room(self, tenant: str) -> bool:
         """Refused outcomes do not count, because they must not stop the events that all tenants share."""
@@ -119,12 +108,6 @@ class OutcomeRetries:
         waiting = [backlog for owner, backlog in backlogs.items() if not self._is_refused(owner)]
         is_long = sum(backlog.size_bytes for backlog in waiting) >= FULL_SHARE * self._config.backlog_bytes
         return not (is_long or any(backlog.is_full for backlog in waiting))
-
-    def _find(self, tenant: str) -> _Isolation | None:
-        isolations = self._isolations
-        while isolations and isolations[oldest := next(iter(isolations))].ends_at <= self._system.monotonic():
-            del isolations[oldest]
-        return isolations.get(tenant)
 
 
 def compute_limit(subscriber: Subscriber, slots: Slots) -> int:

@@ -9,7 +9,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation.events.refused_outcomes import find_refusal
+from automation.errors import OutcomeRefused
+from automation.events.refused_outcomes import REJECTION_STATUSES, find_refusal
 from components.manifests.broker import RETRIES
 
 OVERFLOW_RESPONSE: Final = b"too many events are waiting for this subscriber"
@@ -103,11 +104,13 @@ def reason_of(headers: Mapping[str, Any]) -> str:
 
 
 def reason_of_failure(attributes: Mapping[str, str]) -> str:
-    """Return one of REASONS, from the HTTP status of an event's last delivery."""
+    """Return one of REASONS, from the status of an event's last delivery, or of its refused callback."""
     code = attributes.get("knativeerrorcode", "")
     if not _STATUS.fullmatch(code):
         return UNDELIVERED
-    return RETRIES_EXHAUSTED if is_retryable_status(int(code)) else REJECTED
+    refusal = find_refusal(_decode_response(attributes)) if int(code) == OutcomeRefused.status else None
+    is_rejected = refusal is not None and refusal.status in REJECTION_STATUSES
+    return RETRIES_EXHAUSTED if is_retryable_status(int(code)) and not is_rejected else REJECTED
 
 
 def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -119,7 +122,7 @@ def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def cause_of(attributes: Mapping[str, str]) -> str:
     """Return the cause from an event's delivery failure attributes."""
-    if cause := _cause_in_response(attributes.get("knativeerrordata", "")):
+    if cause := _find_cause(_decode_response(attributes)):
         return cause
     code = attributes.get("knativeerrorcode", "")
     if not _STATUS.fullmatch(code):
@@ -152,12 +155,12 @@ def status_with_cause(status: int, response: bytes) -> int:
     return 503 if status == 500 and _find_cause(response[:MAX_ERROR_DATA_BYTES]) == DEPENDENCY else status
 
 
-def _cause_in_response(encoded: str) -> str:
-    """Return the cause that a response names, or "". Knative stores only the start of a response."""
+def _decode_response(attributes: Mapping[str, str]) -> bytes:
+    """Return the start of the last response, which is all that Knative stores."""
     try:
-        return _find_cause(base64.b64decode(encoded))
+        return base64.b64decode(attributes.get("knativeerrordata", ""))
     except ValueError:
-        return ""
+        return b""
 
 
 def _find_cause(response: bytes) -> str:

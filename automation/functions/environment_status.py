@@ -37,6 +37,23 @@ class LaggingFunction(NamedTuple):
         return {"function": self.name, "error": self.error or None}
 
 
+class CallbackOutage(NamedTuple):
+    """The latest error of a receiver of callbacks."""
+
+    stack_key: str
+    status: int | None
+    error: str
+
+    @property
+    def advice(self) -> str:
+        """Receivers disagree on the status for a signature that they cannot verify."""
+        if self.stack_key == "outcomeCallbackUri" and self.status in (400, 401, 403):
+            return (
+                "Check that it has the current outcomeCallbackKey, and that its clock matches the cluster's."
+            )
+        return "Check that server and its log."
+
+
 @dataclass(frozen=True, kw_only=True)
 class EnvironmentObservations:
     """Observations of the dependencies that all functions share."""
@@ -49,8 +66,7 @@ class EnvironmentObservations:
     """The functions that wait for capacity, by name."""
     broker: str = ""
     """Why the Broker does not accept events."""
-    callback_errors: Sequence[str] = ()
-    """The latest error of each receiver of callbacks that accepts nothing."""
+    callback_outages: Sequence[CallbackOutage] = ()
     unready_triggers: Sequence[str] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     stalled_seconds: float = 0.0
@@ -97,12 +113,11 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
     conditions += [
         Condition(
             reason=Reason.DEPENDENCY,
-            title="A receiver of callbacks is not accepting outcomes",
-            cause=error,
-            note="Outcomes are retried. Check the server at outcomeCallbackUri or schedulerUri.",
-            remedies=doctor,
+            title=f"The receiver at {outage.stack_key} has an outage",
+            cause=outage.error,
+            note=f"{outage.advice} Outcomes wait, and arrive once it works.",
         )
-        for error in observed.callback_errors
+        for outage in observed.callback_outages
     ]
     if observed.broker:
         title, note = (

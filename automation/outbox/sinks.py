@@ -153,10 +153,14 @@ class GuardedSink:
             raise
         self.breaker.succeeded()
 
+    def close(self) -> None:
+        """Close all connections."""
+        self.sink.close()
+
 
 @dataclass(frozen=True)
 class OutcomeSink(GuardedSink):
-    """A receiver of all tenants' outcomes. `send_async` opens the breaker only if it cannot be reached.
+    """The scheduler, for all tenants' outcomes. `send_async` opens the breaker only if it cannot be reached.
 
     A receiver may fail or hang for one tenant's results. An error status therefore does not count as a
     failure, and neither does a request without a response if another one got a response in the meantime.
@@ -207,7 +211,7 @@ class Sinks:
     def close(self) -> None:
         """Close all connections."""
         for guarded in filter(None, (self.broker, self._scheduler)):
-            guarded.sink.close()
+            guarded.close()
 
 
 def _send_one(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent) -> str:

@@ -15,12 +15,13 @@ from automation.events import untrusted_json
 from automation.events.json_text import EMPTY_LIST, JsonText, to_json_text
 from automation.events.model import FunctionId, Notice, Outcome
 from automation.events.outbox_events import derive_event_id
-from automation.events.refused_outcomes import RefusedOutcome, describe_refusal
+from automation.events.refused_outcomes import REJECTION_STATUSES, RefusedOutcome, describe_refusal
 from automation.events.results import describe_error_status
+from automation.functions.environment_status import CallbackOutage
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import callback
 from automation.outbox.derived_events import scheduler_callback
-from automation.outbox.sinks import ErrorResponse, EventRejected, OutcomeSink
+from automation.outbox.sinks import AsyncEventSink, ErrorResponse, EventRejected, OutcomeSink
 from automation.runs.receiver_health import ReceiverHealth
 from automation.runs.redaction import list_masks, redact_error
 from automation.settings import AutomationSettings
@@ -36,20 +37,23 @@ class OutcomeCallbacks:
         self,
         *,
         scheduler: OutcomeSink | None,
-        backend: OutcomeSink | None,
+        backend: AsyncEventSink | None,
         find_sender: Callable[[str, str], Awaitable[FunctionId | None]],
         get_state: Callable[[FunctionId], Awaitable[FunctionState]],
         settings: AutomationSettings,
+        is_tenant_deleted: Callable[[str], bool] = lambda tenant: False,
         system: System = REAL,
     ) -> None:
         self._scheduler = scheduler
         self._backend = backend
         self._find_sender = find_sender
         self._get_state = get_state
+        self._is_tenant_deleted = is_tenant_deleted
         self._settings = settings
         self._reads_http_responses = settings.has_defaults("v0.5")
         self._system = system
-        self._scheduler_health, self._backend_health = ReceiverHealth(system), ReceiverHealth(system)
+        self._scheduler_health = ReceiverHealth(system, counts_tenants=False)
+        self._backend_health = ReceiverHealth(system)
 
     async def report(self, notice: Notice, outcome: Outcome) -> None:
         """Return once each receiver has accepted an outcome. Raises PlatformError."""
@@ -66,15 +70,16 @@ class OutcomeCallbacks:
                 errors, key=lambda error: (isinstance(error, InvalidEvent), isinstance(error, OutcomeRefused))
             )
 
-    def describe_outages(self) -> list[str]:
-        """Return the latest error of each receiver that has accepted nothing for a while."""
-        healths = self._scheduler_health, self._backend_health
-        return [error for health in healths if (error := health.describe_outage())]
+    def describe_outages(self) -> list[CallbackOutage]:
+        """Return the latest error of each outage that has lasted a minute."""
+        healths = {"schedulerUri": self._scheduler_health, "outcomeCallbackUri": self._backend_health}
+        outages = {stack_key: health.find_outage() for stack_key, health in healths.items()}
+        return [CallbackOutage(key, each.status, each.error) for key, each in outages.items() if each]
 
     def close(self) -> None:
         """Stop sending reports."""
         for receiver in filter(None, (self._scheduler, self._backend)):
-            receiver.sink.close()
+            receiver.close()
 
     async def _report_to_scheduler(self, notice: Notice, outcome: Outcome) -> None:
         if self._scheduler and (context_id := outcome.context_id):
@@ -95,14 +100,14 @@ class OutcomeCallbacks:
         await self._observe(sending, self._backend, notice, outcome, "outcomeCallbackUri did not accept it")
 
     async def _send_to_backend(
-        self, backend: OutcomeSink, notice: Notice, outcome: Outcome, function: FunctionId | None
+        self, backend: AsyncEventSink, notice: Notice, outcome: Outcome, function: FunctionId | None
     ) -> None:
         meta = notice.meta
         masks = list_masks(await self._get_state(function), self._settings) if function else None
-        result, message = outcome.result, outcome.error
         if masks is None or masks:
-            result = await large_payloads.run(len(result), _mask_result, result, masks)
-            message = redact_error(message, fallback=outcome.code)  # It may quote any value of the event.
+            # The success of a function that never had a record is documented to have no result.
+            has_had_record = bool(function) or self._is_tenant_deleted(outcome.tenant)
+            outcome = await _mask_outcome(outcome, masks, needs_result=has_had_record)
         tenant, stage = stages.split_tenant(function.third_party_id if function else outcome.tenant)
         fields = {
             "tenant": tenant,
@@ -112,8 +117,8 @@ class OutcomeCallbacks:
             "time": (meta.time or self._system.now()).isoformat(),
             "succeeded": outcome.succeeded,
             **({} if outcome.status_code is None else {"statusCode": outcome.status_code}),
-            "result": result,
-            "error": None if outcome.succeeded else {"code": outcome.code, "message": message},
+            "result": outcome.result,
+            "error": None if outcome.succeeded else {"code": outcome.code, "message": outcome.error},
             "willReplay": outcome.will_replay,
             **({"eventDiscarded": True} if outcome.is_event_discarded else {}),
         }
@@ -127,7 +132,7 @@ class OutcomeCallbacks:
     async def _observe(
         self,
         sending: Awaitable[None],
-        receiver: OutcomeSink,
+        receiver: AsyncEventSink,
         notice: Notice,
         outcome: Outcome,
         rejection: str,
@@ -136,20 +141,22 @@ class OutcomeCallbacks:
         health = self._scheduler_health if receiver is self._scheduler else self._backend_health
         tenant = stages.owner_of(outcome.tenant)
         key = hash((tenant, notice.meta.source, notice.meta.id))  # A function can make these very long.
+        started_at = self._system.monotonic()
         try:
             await sending
         except (EventRejected, DependencyUnavailable) as error:
-            is_reachable, name = not receiver.breaker.is_open, ""
+            is_paused, name = isinstance(receiver, OutcomeSink) and receiver.breaker.is_open, ""
             with contextlib.suppress(PlatformError):  # The scheduler's callbacks need no storage.
                 function = await self._find_function(notice, outcome)
                 name = str(function) if function and function.third_party_id == outcome.tenant else ""
             status = error.response_status if isinstance(error, ErrorResponse) else None
             detail = f"{rejection}: {error}" if isinstance(error, EventRejected) else str(error)
             message = describe_refusal(RefusedOutcome(name, status), detail)
-            if isinstance(error, EventRejected):
+            may_be_outage = receiver is self._backend and status in REJECTION_STATUSES
+            if isinstance(error, EventRejected) and not may_be_outage:
                 raise InvalidEvent(message) from error
-            raise health.record_failure(tenant, key, status, message, is_reachable=is_reachable) from error
-        health.record_success(tenant, key)
+            raise health.record_failure(tenant, key, status, message, is_reachable=not is_paused) from error
+        health.record_success(tenant, key, self._system.monotonic() - started_at)
 
 
 def _apply_http_response(outcome: Outcome) -> Outcome:
@@ -162,9 +169,20 @@ def _apply_http_response(outcome: Outcome) -> Outcome:
     return replace(outcome, entries=outcome.decoded_entries) if outcome.decoded_entries else outcome
 
 
-def _mask_result(result: JsonText, masks: Collection[str] | None) -> JsonText:
-    """Return a result with its fields masked, or null if the masks are unknown or cannot be applied."""
+async def _mask_outcome(outcome: Outcome, masks: Collection[str] | None, *, needs_result: bool) -> Outcome:
+    """Return an outcome without masked values. A success whose result must be withheld becomes a failure."""
+    result = await large_payloads.run(len(outcome.result), _mask_result, outcome.result, masks)
+    error = redact_error(outcome.error, fallback=outcome.code)  # It may quote any value of the event.
+    if result is None and outcome.succeeded and needs_result:
+        reason = "its function was deleted" if masks is None else "it cannot be masked"
+        outcome = replace(outcome, succeeded=False, code="SYSTEM_ERROR")
+        error = f"the handler succeeded, but its result is withheld because {reason}"
+    return replace(outcome, result=result or to_json_text(None), error=error)
+
+
+def _mask_result(result: JsonText, masks: Collection[str] | None) -> JsonText | None:
+    """Return a result with its fields masked, or None if the masks are unknown or cannot be applied."""
     try:
-        return to_json_text(None if masks is None else mask_value(untrusted_json.loads(result), masks))
+        return None if masks is None else to_json_text(mask_value(untrusted_json.loads(result), masks))
     except ValueError:
-        return to_json_text(None)
+        return None

@@ -1,116 +1,153 @@
 """Tells an outage of a callback's receiver from its refusal of some outcomes.
 
-The status does not say which it is: a receiver responds with 500 both without its database, and to a result
-that the database cannot store. A failure is therefore a refusal only if the receiver accepts other outcomes.
+The status does not say which it is. A receiver responds with 500 both without its database, and to a result
+that the database cannot store. It responds with 400 both to an invalid result, and if its key is wrong.
+`ReceiverHealth._is_refusal` decides as the table under "Failed callbacks" in docs/reference/retries.md does.
 """
 
-from collections import Counter
+import math
 from dataclasses import dataclass
 from typing import Final
 
 from automation.errors import CallbackFailed, OutcomeRefused
+from automation.events.refused_outcomes import REJECTION_STATUSES
 from components.manifests.trigger import MAX_PARALLELISM
+from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
-_UNAVAILABLE_STATUSES: Final = (None, 408, 429, 502, 503, 504)
-"""These rarely depend on the outcome. None means no response."""
-_MEMORY_SECONDS: Final = 120.0
+_RECENT_SECONDS: Final = 60.0
 """Longer than any backoff. An outcome that has not returned by then was accepted through another replica."""
-_MAX_REMEMBERED: Final = 10_000
+_FAILING_SHARE: Final = 0.15
+"""Below this share, the usual retries suffice: about one outcome in 100,000 fails six times by chance."""
+_HALF_LIFE_SECONDS: Final = 15.0
+
+# The slots of a Trigger's dispatcher, which all tenants share, stay taken during a backoff.
 _RETRY_SECONDS: Final = 25.0
 """How long a Trigger retries a refused outcome, which is almost as long as it retries other events."""
-_BRIEF_OUTAGE_SECONDS: Final = 3.0
-_REPORTED_OUTAGE_SECONDS: Final = 60.0
-_CROWDED_SLOTS: Final = MAX_PARALLELISM // 2
 _SLOTS_PER_TENANT: Final = 2
-"""Once recent failures could hold half of a dispatcher's slots, a tenant gets retries for only this many."""
+_UNAVAILABLE_STATUSES: Final = (408, 429, 502, 503, 504)
+"""These rarely depend on the outcome."""
+_BRIEF_OUTAGE_SECONDS: Final = 3.0
 _MAX_DEAD_LETTERS_IN_OUTAGE: Final = 1000
-"""A burst of refused outcomes looks like an outage until the dispatcher gets past it."""
+
+
+@dataclass
+class Outage:
+    """An outage of a receiver, with its latest error."""
+
+    started_at: float
+    seconds: float = 0.0
+    status: int | None = None
+    error: str = ""
+    dead_letters: int = 0
 
 
 @dataclass
 class _Failure:
-    tenant: str
     first_at: float
-    last_at: float
-    accepted_count: int
-    """How many outcomes the receiver had accepted before the latest attempt failed."""
+    status: int | None = None
+    first_refused_at: float = math.inf
+
+
+@dataclass
+class _Tenant:
+    failures: ExpiringCache[int, _Failure]
+    failing_since: float | None = None
+    """When a new outcome failed, unless a later callback has succeeded."""
+    attempts: float = 0.0
+    failed_attempts: float = 0.0
+    counted_at: float = -math.inf
+
+    @property
+    def is_failing(self) -> bool:
+        return self.failing_since is not None or self.failed_attempts > _FAILING_SHARE * self.attempts
+
+    def count_first_attempt(self, now: float, *, has_failed: bool) -> None:
+        """Retries do not count, because a few refused outcomes would then look like an outage."""
+        weight, self.counted_at = 0.5 ** ((now - self.counted_at) / _HALF_LIFE_SECONDS), now
+        self.attempts = weight * self.attempts + 1
+        self.failed_attempts = weight * self.failed_attempts + has_failed
 
 
 class ReceiverHealth:
-    """What one replica has seen of one receiver. Use it from one event loop only."""
+    """What one replica has seen of one receiver in the last minute. Use it from one event loop only."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: System, *, counts_tenants: bool = True) -> None:
         self._system = system
-        self._accepted_count = 0
-        self._failures: dict[int, _Failure] = {}
-        """The outcomes that have failed recently, in the order of their latest attempts."""
-        self._failure_counts = Counter[str]()
-        self._failing_tenants: set[str] = set()
-        """The tenants whose latest callback has failed."""
-        self._outage_started_at: float | None = None
-        """When a further tenant began to fail, unless an outcome was accepted since."""
-        self._outage_dead_letters = 0
-        self._last_error = ""
+        self._counts_tenants = counts_tenants
+        self._tenants = ExpiringCache[str, _Tenant](_RECENT_SECONDS, system)
+        self._outage = ExpiringCache[None, Outage](_RECENT_SECONDS, system)
+        self._accepted_at = self._rejection_reversed_at = -math.inf
 
-    def record_success(self, tenant: str, outcome_key: int) -> None:
-        """Note that the receiver has accepted an outcome."""
-        self._accepted_count += 1
-        self._outage_started_at, self._outage_dead_letters = None, 0
-        self._failing_tenants.discard(tenant)
-        self._forget(outcome_key)
+    def record_success(self, name: str, outcome_key: int, duration_seconds: float = 0.0) -> None:
+        """Note that a tenant's outcome was accepted. Its callback may have begun before an outage."""
+        tenant, now = self._find_tenant(name), self._system.monotonic()
+        self._accepted_at = max(self._accepted_at, started_at := now - duration_seconds)
+        if tenant.failing_since is not None and tenant.failing_since <= started_at:
+            tenant.failing_since = None
+        if failure := tenant.failures.get(outcome_key):
+            tenant.failures.discard(outcome_key)
+            if failure.status in REJECTION_STATUSES:
+                self._rejection_reversed_at = now
+        else:
+            tenant.count_first_attempt(now, has_failed=False)
+        if self._outage.get(None) and not self._do_most_tenants_fail():
+            self._outage.clear()
 
     def record_failure(
-        self, tenant: str, outcome_key: int, status: int | None, message: str, *, is_reachable: bool
+        self, name: str, outcome_key: int, status: int | None, message: str, *, is_reachable: bool
     ) -> CallbackFailed:
-        """Note a failure that may be temporary, and return the error for the Broker."""
-        now, self._last_error = self._system.monotonic(), message
-        self._forget_old(now)
-        if self._outage_started_at is None and not (is_reachable and tenant in self._failing_tenants):
-            self._outage_started_at = now
-        previous = self._forget(outcome_key)
-        failure = _Failure(tenant, previous.first_at if previous else now, now, self._accepted_count)
-        self._failures[outcome_key] = failure
-        self._failure_counts[tenant] += 1
-        self._failing_tenants.add(tenant)
-        if not is_reachable:
-            return CallbackFailed(message)
-        is_overdue = now - failure.first_at >= _RETRY_SECONDS
-        is_crowding = (
-            len(self._failures) > _CROWDED_SLOTS and self._failure_counts[tenant] > _SLOTS_PER_TENANT
-        )
-        was_overtaken = previous is not None and previous.accepted_count < self._accepted_count
-        if was_overtaken or self._outage_started_at is None:
-            return OutcomeRefused(message, should_dead_letter=is_overdue or is_crowding)
-        outage_seconds = now - self._outage_started_at
-        if status in _UNAVAILABLE_STATUSES:
-            is_due = is_crowding and outage_seconds >= _RETRY_SECONDS
-        else:
-            is_due = is_overdue or (is_crowding and outage_seconds >= _BRIEF_OUTAGE_SECONDS)
-        self._outage_dead_letters += is_due
-        has_budget = self._outage_dead_letters <= _MAX_DEAD_LETTERS_IN_OUTAGE
-        return CallbackFailed(message, should_dead_letter=is_due and has_budget)
+        """Note that a tenant's callback has failed, and return the error for the Broker."""
+        tenant, now = self._find_tenant(name), self._system.monotonic()
+        if not (failure := tenant.failures.get(outcome_key)):
+            failure = _Failure(now)
+            tenant.count_first_attempt(now, has_failed=True)
+            if tenant.failing_since is None:  # Until the next success, this may be the start of an outage.
+                tenant.failing_since, self._accepted_at = now, -math.inf
+        tenant.failures.put(outcome_key, failure).status = status
+        if is_reachable and self._is_refusal(tenant, status, now):
+            self._outage.clear()
+            failure.first_refused_at = min(failure.first_refused_at, now)
+            is_overdue = now - failure.first_refused_at >= _RETRY_SECONDS
+            return OutcomeRefused(message, should_dead_letter=is_overdue or self._is_crowding(tenant))
+        outage = self._outage.put(None, self._outage.get(None) or Outage(now))
+        outage.seconds, outage.status, outage.error = now - outage.started_at, status, message
+        makes_way = self._should_make_way(tenant, now - failure.first_at, outage)
+        outage.dead_letters += makes_way
+        return CallbackFailed(message, should_dead_letter=makes_way)
 
-    def describe_outage(self) -> str:
-        """Return the latest error if all callbacks have been failing for a while, or an empty string."""
-        self._forget_old(self._system.monotonic())
-        if self._outage_started_at is None:
-            return ""
-        seconds = next(reversed(self._failures.values())).last_at - self._outage_started_at
-        return self._last_error if seconds >= _REPORTED_OUTAGE_SECONDS else ""
+    def find_outage(self) -> Outage | None:
+        """Return the current outage, once it has lasted a minute."""
+        outage = self._outage.get(None)
+        return outage if outage and outage.seconds >= _RECENT_SECONDS else None
 
-    def _forget(self, outcome_key: int) -> _Failure | None:
-        if failure := self._failures.pop(outcome_key, None):
-            self._failure_counts[failure.tenant] -= 1
-            if not self._failure_counts[failure.tenant]:
-                del self._failure_counts[failure.tenant]
-                self._failing_tenants.discard(failure.tenant)
-        return failure
+    def _is_refusal(self, tenant: _Tenant, status: int | None, now: float) -> bool:
+        recently = now - _RECENT_SECONDS
+        if self._accepted_at < max(recently, tenant.failing_since or recently):
+            return False
+        # A receiver that accepts what it has rejected before has the wrong key in only some of its pods.
+        if status in REJECTION_STATUSES and self._rejection_reversed_at < recently:
+            return True
+        return not self._do_most_tenants_fail()
 
-    def _forget_old(self, now: float) -> None:
-        while self._failures:
-            outcome_key, oldest = next(iter(self._failures.items()))
-            if len(self._failures) < _MAX_REMEMBERED and now - oldest.last_at < _MEMORY_SECONDS:
-                return
-            self._forget(outcome_key)
-        self._outage_started_at = None
+    def _do_most_tenants_fail(self) -> bool:
+        tenants = self._tenants.values() if self._counts_tenants else []
+        return sum(tenant.is_failing for tenant in tenants) > len(tenants) / 2
+
+    def _is_crowding(self, tenant: _Tenant) -> bool:
+        """Return whether failures could hold half of a dispatcher's slots, and a tenant more than its own."""
+        counts = (len(each.failures) for each in self._tenants.values())
+        return len(tenant.failures) > _SLOTS_PER_TENANT and sum(counts) > MAX_PARALLELISM // 2
+
+    def _should_make_way(self, tenant: _Tenant, failed_seconds: float, outage: Outage) -> bool:
+        """A burst of refused outcomes looks like an outage until the dispatcher gets past it."""
+        if outage.status is None or outage.dead_letters >= _MAX_DEAD_LETTERS_IN_OUTAGE:
+            return False
+        if outage.status in _UNAVAILABLE_STATUSES:
+            return outage.seconds >= _RETRY_SECONDS and self._is_crowding(tenant)
+        is_overdue = failed_seconds >= _RETRY_SECONDS
+        return is_overdue or (outage.seconds >= _BRIEF_OUTAGE_SECONDS and self._is_crowding(tenant))
+
+    def _find_tenant(self, name: str) -> _Tenant:
+        tenant = self._tenants.get(name) or _Tenant(ExpiringCache(_RECENT_SECONDS, self._system))
+        return self._tenants.put(name, tenant)

@@ -210,5 +210,7 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
 
 def _remedy(condition: ConditionJson) -> str:
     """Return the remedy for a condition. It never suggests running this command again."""
+    if condition["note"] and not condition["remedies"]:
+        return sanitize_lines(condition["note"])
     command = next(iter(conditions.remedy_commands([condition])), "ls")
     return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

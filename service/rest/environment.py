@@ -145,7 +145,7 @@ class EnvironmentStatus:
                 failed_nodes=self._live_status.failed_nodes,
                 shortages=self._live_status.shortages,
                 broker=broker,
-                callback_errors=self._callbacks.describe_outages(),
+                callback_outages=self._callbacks.describe_outages(),
                 unready_triggers=triggers,
                 stalled_seconds=delivery.stalled_seconds,
                 alarm=delivery.alarm,

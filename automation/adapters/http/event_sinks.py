@@ -202,9 +202,10 @@ def scheduler_sink(settings: AutomationSettings) -> OutcomeSink | None:
     return OutcomeSink(HttpSink(url, CALLBACK_TIMEOUT_SECONDS), CircuitBreaker(_SCHEDULER_POLICY))
 
 
-def create_outcome_sink(settings: AutomationSettings) -> OutcomeSink | None:
-    """Return the sink for outcome callbacks, or None if none is configured."""
-    if not (url := settings.delivery.outcome_callback_uri):
-        return None
-    # The breaker must close again before the Broker has used up an event's retries.
-    return OutcomeSink(SigningSink(url, settings.outcome_key_file), CircuitBreaker(BROKER_POLICY))
+def create_outcome_sink(settings: AutomationSettings) -> SigningSink | None:
+    """Return the sink for outcome callbacks, or None if none is configured.
+
+    It has no circuit breaker, with which a few tenants' timeouts would pause the callbacks of all.
+    """
+    url = settings.delivery.outcome_callback_uri
+    return SigningSink(url, settings.outcome_key_file) if url else None

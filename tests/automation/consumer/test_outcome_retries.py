@@ -86,8 +86,8 @@ async def test_outcome_becomes_a_dead_letter_after_a_day():
     stream.dead_letter.assert_awaited_once()
 
 
-async def test_outage_leaves_retries_for_a_receiver_that_is_recovering():
-    statuses = iter([*[503] * 10, 409, 409, 409, 200])
+async def test_outage_leaves_a_retry_for_a_receiver_that_is_recovering():
+    statuses = iter([*[503] * 10, 409, 200])
 
     stream = await Stream(lambda tenant, seconds: next(statuses)).run([("a", 0)])
 
@@ -132,23 +132,18 @@ async def test_one_shared_event_a_minute_tests_the_receiver():
     assert admitted == [False, False, True, False]
 
 
-async def test_overflow_of_an_outage_is_kept_although_its_tenant_has_refusals():
-    outcomes, is_refused = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes, []
+@cases(
+    always_refused=([409] * 3, True),
+    one_refusal_among_successes=([503, 200, 200, 409], False),
+    mostly_refused=([409, 409, 200], True),
+    outage_after_refusals=([409, 409, 503], False),
+    refusals_after_an_outage=([503] * 30 + [409], True),
+    repaired=([409] * 100 + [200] * 10, False),
+)
+async def test_share_applies_only_to_the_overflow_of_a_refused_tenant(statuses, is_refused):
+    outcomes = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes
 
-    for seconds, status in ((0, 409), (1, 503), (3, 503), (31, 409), (31, 409)):
-        await asyncio.sleep(seconds)
-        outcomes.record_failure("acme", status)
-        is_refused.append(outcomes.is_overflow_refused("acme"))
+    for status in statuses:
+        outcomes.record_success("acme") if status == 200 else outcomes.record_failure("acme", status)
 
-    assert is_refused == [True, True, False, False, True]
-
-
-async def test_overflow_is_kept_while_backoffs_prevent_further_attempts():
-    outcomes, is_refused = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes, []
-
-    for status, seconds in ((409, 20), (0, 1), (0, 20), (409, 20), (409, 21)):
-        outcomes.record_failure("acme", status)
-        await asyncio.sleep(seconds)
-        is_refused.append(outcomes.is_overflow_refused("acme"))
-
-    assert is_refused == [True, True, False, False, True]
+    assert outcomes.is_overflow_refused("acme") == is_refused

@@ -18,6 +18,7 @@ from automation.events.configuration import Configuration
 from automation.events.parser import parse
 from automation.function_stacks.applied_settings import is_outdated
 from automation.functions.program import function_args, function_program
+from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import callback
 from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, OutcomeSink
 from automation.runs.callbacks import OutcomeCallbacks
@@ -42,9 +43,10 @@ class Receivers:
         policy = BreakerPolicy(failures=2, open_seconds=60)
         self.callbacks = OutcomeCallbacks(
             scheduler=OutcomeSink(self.scheduler, CircuitBreaker(policy)),
-            backend=OutcomeSink(self.backend, CircuitBreaker(policy)),
+            backend=self.backend,
             find_sender=self.find_sender,
             get_state=AsyncMock(side_effect=lambda function: self.state),
+            is_tenant_deleted=lambda tenant: tenant == "deleted",
             settings=settings(),
         )
 
@@ -118,8 +120,8 @@ async def test_timeouts_of_some_results_do_not_open_the_breaker(receivers):
             await asyncio.sleep(0)
             raise UNAVAILABLE
 
-    receivers.backend.send_async = hang_for_some
-    reports = (receivers.report(result={"body": body}) for body in ("slow", "slow", "fast"))
+    receivers.scheduler.send_async = hang_for_some
+    reports = (receivers.report(result={"body": [body]}) for body in ("slow", "slow", "fast"))
 
     errors = await asyncio.gather(*reports, return_exceptions=True)
     assert [error and error.__cause__ for error in errors] == [UNAVAILABLE, UNAVAILABLE, None]
@@ -148,12 +150,19 @@ async def test_backend_gets_masked_results_and_no_error_texts(receivers):
     assert "ada" not in str(failure)
 
 
-async def test_result_is_withheld_if_the_masks_are_unknown(receivers):
-    receivers.find_sender.return_value = None
-    await receivers.report(result={"body": "ada@a.test"})
-    assert [(each["tenant"], each["function"], each["result"]) for each in receivers.backend.sent] == [
-        ("tp1", "f", None)
-    ]
+@cases(
+    never_had_a_record=(None, "tp1", "f", True),
+    deleted_tenant=(None, "deleted", "f", False),
+    deleted_tenant_whose_function_is_cached=(factories.FUNCTION, "tp1", "parser1", False),
+)
+async def test_result_is_withheld_if_the_masks_are_unknown(function, tenant, name, has_succeeded, receivers):
+    receivers.find_sender.return_value, receivers.state = function, FunctionState(function=factories.FUNCTION)
+
+    await receivers.report(tenant=tenant, result={"body": "ada@a.test"})
+
+    (sent,) = receivers.backend.sent
+    assert (sent["tenant"], sent["function"], sent["result"]) == (tenant, name, None)
+    assert (sent["succeeded"], "withheld" in str(sent["error"])) == (has_succeeded, not has_succeeded)
 
 
 async def test_backend_gets_no_outcome_from_another_tenant_or_from_the_api(receivers):
