@@ -30,7 +30,7 @@ class SubscriptionSource(Protocol):
         """Return subscriptions by function, and the version for `watch`. Raises DependencyUnavailable."""
 
     def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
-        """Yield each function whose Knative Service changes, for up to `seconds`.
+        """Yield each function whose subscription or Knative Service changes, for up to `seconds`.
 
         A deleted function has an empty subscription. Raises DependencyUnavailable.
         """

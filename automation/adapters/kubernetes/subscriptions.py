@@ -1,23 +1,30 @@
 """Watches functions' subscriptions, which are stored as annotations of their Knative Services.
 
 While a function is stopped, its ConfigMap has those annotations. It gets them before the Service is deleted,
-and keeps them until the next Service is ready, so no event is missed.
+and keeps them until the next Service is ready, so no event is missed. Deleting a stopped function changes
+only its ConfigMap, so those are watched too.
 """
 
 import contextlib
 import math
+import threading
 from collections.abc import Iterator, Mapping
+from queue import SimpleQueue
 from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
 from automation.adapters.kubernetes.pod_watch import WATCH_SECONDS
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.invocations.subscribers import Subscription
+from automation.ports import Json
 from automation.settings import AutomationSettings
 from components.manifests.function import ANSWERS, ON, config_name
 from kn_common.kubernetes_client.rest import Forbidden, Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
+
+_Change = tuple[str, str, Json] | None
+"""A collection's path, the type of a watch event, and its object. None if the watch has ended."""
 
 
 class KubernetesSubscriptions(NamespaceClient):
@@ -29,36 +36,51 @@ class KubernetesSubscriptions(NamespaceClient):
 
     def list_all(self) -> tuple[dict[FunctionId, Subscription], str]:
         with translate_errors(self._ERROR_PREFIX):
-            service_list = self._client.list(self._services, labels=_SUBSCRIBER_SELECTOR)
-            try:
-                stopped = list(self._client.pages(self._config_maps, labels=_SUBSCRIBER_SELECTOR))
-            except Forbidden:  # With a tag in `serviceImage`, a pod can start under the Role of 0.4.0.
-                stopped = []
-        subscriptions = dict(map(_parse_subscription, [*stopped, *service_list["items"]]))
-        return subscriptions, service_list["metadata"]["resourceVersion"]
+            lists = [self._client.list(self._services, labels=_SUBSCRIBER_SELECTOR)]
+            # With a tag in `serviceImage`, a pod can start under the Role of 0.4.0.
+            with contextlib.suppress(Forbidden):
+                lists.append(self._client.list(self._config_maps, labels=_SUBSCRIBER_SELECTOR))
+        subscriptions = dict(_parse_subscription(item) for each in reversed(lists) for item in each["items"])
+        return subscriptions, " ".join(each["metadata"]["resourceVersion"] for each in lists)
 
     def watch(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Subscription]]:
-        # A lost connection looks like a quiet one until its request is due to end, so requests are short.
-        requests = math.ceil(seconds / WATCH_SECONDS)
-        with translate_errors(self._ERROR_PREFIX), contextlib.suppress(Gone):
-            for _ in range(requests):
-                changes = self._client.watch(
-                    self._services,
-                    version,
-                    seconds=seconds / requests,
-                    labels=HAS_FUNCTION_LABELS,
-                    bookmarks=True,
-                )
-                for kind, service in changes:
-                    version = service["metadata"]["resourceVersion"]
-                    if kind != "BOOKMARK":
-                        yield FunctionId.from_labels(service), self._read_change(kind, service)
+        changes, has_ended = SimpleQueue[_Change | Exception](), threading.Event()
 
-    def _read_change(self, kind: str, service: Mapping[str, Any]) -> Subscription:
-        source: Mapping[str, Any] | None = service if ON in service["metadata"]["labels"] else None
-        if source and kind == "DELETED":
-            path = f"{self._config_maps}/{config_name(service['metadata']['name'])}"
-            source = self._find(path)
+        def follow(path: str, labels: str, since: str) -> None:
+            try:
+                # A lost connection looks like a quiet one until its request is due to end, so they are short.
+                for _ in range(requests := math.ceil(seconds / WATCH_SECONDS)):
+                    for kind, item in self._client.watch(
+                        path, since, seconds=seconds / requests, labels=labels, bookmarks=True
+                    ):
+                        since = item["metadata"]["resourceVersion"]
+                        if kind != "BOOKMARK":
+                            changes.put((path, kind, item))
+                    if has_ended.is_set():
+                        break
+                changes.put(None)
+            except Exception as error:
+                changes.put(error)
+
+        watched = (self._services, HAS_FUNCTION_LABELS), (self._config_maps, _SUBSCRIBER_SELECTOR)
+        for (path, labels), since in zip(watched, version.split(), strict=False):
+            threading.Thread(target=follow, args=(path, labels, since), daemon=True).start()
+        try:
+            with translate_errors(self._ERROR_PREFIX), contextlib.suppress(Gone):
+                while change := changes.get():
+                    if isinstance(change, Exception):
+                        raise change
+                    yield FunctionId.from_labels(change[2]), self._read_change(*change)
+        finally:
+            has_ended.set()
+
+    def _read_change(self, path: str, kind: str, item: Json) -> Subscription:
+        """The two watches have no common order, so the function's other object is read if it matters."""
+        name, source = item["metadata"]["name"], None if kind == "DELETED" else item
+        if path == self._config_maps:
+            source = self._find(f"{self._services}/{name.removesuffix(config_name(''))}") or source
+        elif kind == "DELETED" and ON in item["metadata"]["labels"]:
+            source = self._find(f"{self._config_maps}/{config_name(name)}")
         return _parse_subscription(source)[1] if source else Subscription()
 
 

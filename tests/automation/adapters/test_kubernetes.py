@@ -264,10 +264,28 @@ def test_stopped_function_stays_subscribed_and_a_deleted_one_does_not(defaults, 
     cluster.put("ConfigMap", "stopped-config", labels_for("stopped") | {ON: "events"}, {ON: on})
     cluster.put("ConfigMap", "deleted-config", labels_for("deleted"))
     changes = subscriptions.watch(version, 10)
+    assert next(changes) == (FunctionId("acme", "stopped"), Subscription(on))
     for name, expected in (("stopped", on), ("deleted", "")):
         cluster.client.delete(f"{cluster.path('Service')}/{name}", {})
         assert next(changes) == (FunctionId("acme", name), Subscription(expected))
     assert subscriptions.list_all()[0] == {FunctionId("acme", "stopped"): Subscription(on)}
+
+
+@cases(deleted=(False, ""), resumed=(True, '[{"type": "order.created"}]'))
+def test_watch_reports_the_end_of_a_stop(has_service, expected, cluster):
+    labels, annotations = labels_for("sum") | {ON: "events"}, {ON: '[{"type": "order.created"}]'}
+    cluster.put("ConfigMap", "sum-config", labels, annotations)
+    if has_service:
+        cluster.put("Service", "sum", labels, annotations)
+    _, version = (subscriptions := cluster.adapter(KubernetesSubscriptions)).list_all()
+    path = f"{cluster.path('ConfigMap')}/sum-config"
+
+    if has_service:
+        cluster.client.patch(path, {"metadata": {"labels": {ON: None}}}, "merge")
+    else:
+        cluster.client.delete(path, {})
+
+    assert next(subscriptions.watch(version, 10)) == (FunctionId("acme", "sum"), Subscription(expected))
 
 
 def test_task_cursor_is_shared_and_conditional(cluster):
