@@ -9,7 +9,12 @@ from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer import messages
-from automation.consumer.function_responses import add_outcome, await_restart, check_response
+from automation.consumer.function_responses import (
+    add_outcome,
+    await_restart,
+    check_response,
+    reject_oversized,
+)
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
@@ -58,7 +63,8 @@ class Attempts:
             await self._start_subscribers(routable, functions, len(message.body))
             return response
         response = await await_restart(partial(self._request, destination, headers, message.body))
-        function = destination.function
+        if function := destination.function:
+            response = reject_oversized(response)
         if not (response.is_success or (function and not is_retryable_status(response.status))):
             return response
         if function and (self._config.checks_responses or function.stage):

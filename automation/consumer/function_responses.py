@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 from automation.concurrency import large_payloads
-from automation.consumer.http_client import HttpResponse
+from automation.consumer.http_client import TOO_LARGE, HttpResponse
 from automation.dead_letters.causes import describe_status, is_retryable_status
 from automation.errors import InvalidEvent
 from automation.events import untrusted_json
@@ -36,6 +36,14 @@ async def await_restart(send: Callable[[], Awaitable[HttpResponse]]) -> HttpResp
         await asyncio.sleep(RESEND_SECONDS)
         response = await send()
     return response
+
+
+def reject_oversized(response: HttpResponse) -> HttpResponse:
+    """Turn a success that was too large to read into a permanent failure, as a wrapper does with a result."""
+    if not (response.is_success and response.body == TOO_LARGE):
+        return response
+    message = f"{TOO_LARGE.decode()}; store the result, and return its location"
+    return _build_permanent_failure({"code": "RUNTIME_ERROR", "message": message})
 
 
 async def check_response(function: FunctionId, response: HttpResponse) -> HttpResponse:
@@ -110,8 +118,11 @@ def forbid_retries(response: HttpResponse) -> HttpResponse:
         "code": "TIMEOUT_ERROR" if response.status == 504 else "RUNTIME_ERROR",
         "message": describe_status(response.status),
     }
-    body = json.dumps({"error": error or fallback}).encode()
-    return HttpResponse(422, {"content-type": "application/json"}, body)
+    return _build_permanent_failure(error or fallback)
+
+
+def _build_permanent_failure(error: object) -> HttpResponse:
+    return HttpResponse(422, {"content-type": "application/json"}, json.dumps({"error": error}).encode())
 
 
 def _build_rejection(function: FunctionId, error: InvalidEvent) -> HttpResponse:

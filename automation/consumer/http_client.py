@@ -22,6 +22,8 @@ from automation.events.size_limits import MAX_HEADER_BYTES, MAX_MESSAGE_BYTES
 MAX_HEAD_BYTES: Final = MAX_HEADER_BYTES
 MAX_BODY_BYTES: Final = MAX_MESSAGE_BYTES
 """Limits of a response. RabbitMQ does not accept a larger message."""
+TOO_LARGE: Final = f"the response is larger than {MAX_BODY_BYTES} bytes".encode()
+"""Replaces the headers and the body of such a response. The status still says whether the event arrived."""
 LARGE_RESPONSE_BYTES: Final = 256 * 1024
 """A larger response is read only while there is memory for all of it. A tenant gets that of the largest."""
 _MEMORY_POLL_SECONDS: Final = 0.02
@@ -138,18 +140,18 @@ class _Connection(asyncio.Protocol):
         if self._response is None:  # It would be taken for the response to the next request.
             self.transport.abort()
             return
+        self._size += len(data)
+        if self._size > MAX_BODY_BYTES:  # Before parsing, because this data may complete the response.
+            logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self._tenant)
+            self._finish(HttpResponse(self._status, {}, TOO_LARGE))
+            self.transport.abort()
+            return
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self._fail(f"invalid response: {error}")
-        self._size += len(data)
         if not self._status and self._size > MAX_HEAD_BYTES:
             self._fail(f"the response's headers are larger than {MAX_HEAD_BYTES} bytes")
-        elif self._size > MAX_BODY_BYTES:
-            # The status still says whether the event was processed.
-            logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self._tenant)
-            self._finish(HttpResponse(self._status, {}, b"the response is too large"))
-            self.transport.abort()
         elif self._size > LARGE_RESPONSE_BYTES and self._response and self._tenant and not self._large_read:
             self.transport.pause_reading()
             self._large_read = asyncio.create_task(self._read_in_turn(self._tenant))

@@ -17,7 +17,13 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.concurrency.requesters import act_as, requester
-from automation.consumer.function_responses import add_outcome, await_restart, check_response, forbid_retries
+from automation.consumer.function_responses import (
+    add_outcome,
+    await_restart,
+    check_response,
+    forbid_retries,
+    reject_oversized,
+)
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.dead_letters.causes import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
@@ -91,7 +97,7 @@ class DeliveryEndpoint:
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
             seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
             send = partial(self._http.request, "POST", url, headers, body, seconds, function.owner)
-            response = await await_restart(send)
+            response = reject_oversized(await await_restart(send))
             if is_activator_timeout(response.status, response.body) and self._lookups.find_shortage(function):
                 response = _NO_CAPACITY
             if request.url.query == SINGLE_ATTEMPT_QUERY:

@@ -8,6 +8,7 @@ from automation.assembly import create_stack_cleanup
 from automation.dead_letters.causes import cause_of
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.invocations.responses import FunctionResponse
 from components.event_paths import EVENT_PATHS
 from components.settings.tenants import TenantSettings
@@ -140,6 +141,17 @@ async def test_response_never_carries_a_command(answer, status, is_stored, dispa
         (request.headers["ce-type"], request.headers["ce-knativeerrorcode"]) for request in sink.requests
     ]
     assert stored == [("order.paid", str(status))] * is_stored
+
+
+@cases(plain=({},), event=(EVENT_HEADERS | {"ce-type": f"{TYPE_PREFIX}response.success"},))
+async def test_response_above_the_message_limit_is_a_failure(headers, dispatcher, other_program, sink):
+    other_program.answers.append(Response(200, bytes(MAX_MESSAGE_BYTES + 1), headers))
+
+    response = await dispatcher.post_event(binary(**ORDER), DELIVER)
+
+    assert (response.status_code, "ce-type" in response.headers) == (422, False)
+    assert "the response is larger than" in response.json()["error"]["message"]
+    assert [request.headers["ce-knativeerrorcode"] for request in sink.requests] == ["422"]
 
 
 async def test_relayed_failure_says_that_its_event_was_discarded(dispatcher, other_program, sink):

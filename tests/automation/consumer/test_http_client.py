@@ -100,12 +100,14 @@ async def test_idle_connection_is_not_reused_when_its_server_may_close_it(
     assert opened == connections
 
 
-async def test_large_response_keeps_only_its_status(exchange, monkeypatch):
-    monkeypatch.setattr(http_client, "MAX_BODY_BYTES", 1000)
+@pytest.mark.parametrize("excess", [1, 2**20], ids=["in the last read", "earlier"])
+async def test_large_response_keeps_only_its_status(exchange, excess):
+    size = http_client.MAX_BODY_BYTES + excess
+    head = f"HTTP/1.1 200 OK\r\nce-type: t\r\ncontent-length: {size}\r\n\r\n"
 
-    (response,), _ = await exchange([b"HTTP/1.1 200 OK\r\ncontent-length: 9999\r\n\r\n" + b"x" * 5000])
+    (response,), _ = await exchange([head.encode() + bytes(size)])
 
-    assert (response.status, response.headers) == (200, {})
+    assert response == (200, {}, http_client.TOO_LARGE)
 
 
 async def test_rejects_invalid_header_name(nobody):

@@ -99,6 +99,17 @@ async def test_dead_letter_sink_gets_event_and_reason(world, status, headers, tr
     assert (b64decode(received["knativeerrordata"])[: len(why)], len(subscriber.received)) == (why, tries)
 
 
+async def test_reply_above_the_message_limit_is_a_failure(world):
+    sink = await world.subscriber()
+    headers = {"ce-specversion": "1.0", "ce-id": "2", "ce-source": "function", "ce-type": "reply"}
+    delivery = TWICE_MORE | {"deadLetterSink": {"uri": sink.url}}
+    await world.subscribe("t", [200], headers=headers, body=bytes(2**20), delivery=delivery)
+    await world.post()
+
+    (received,) = await sink.wait_for_requests()
+    assert b64decode(received["knativeerrordata"]).startswith(b"the reply is larger than")
+
+
 async def test_retry_honors_retry_after(world):
     delivery = TWICE_MORE | {"retryAfterMax": "PT0.1S"}
     slower = {"Retry-After": "60"}
