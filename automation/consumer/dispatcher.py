@@ -6,6 +6,7 @@ queue. If the consumer fails before that, RabbitMQ redelivers it.
 
 import asyncio
 import contextlib
+import json
 import logging
 from collections.abc import Callable
 from functools import partial
@@ -13,7 +14,8 @@ from typing import Any, Final
 
 from pamqp import commands
 
-from automation.consumer.amqp_connection import AmqpConnection
+from automation.consumer import messages
+from automation.consumer.amqp_connection import AmqpConnection, QueueFull
 from automation.consumer.backlog_readers import BacklogReaders
 from automation.consumer.backlogs import decode_backlogs
 from automation.consumer.delivery import Deliveries
@@ -108,6 +110,7 @@ class Dispatcher:
                 async with asyncio.timeout(grace_seconds):
                     while self._tasks.running:  # A read that had started may add one.
                         await asyncio.wait(self._tasks.running)
+            await self._announce_lost_outcomes()
         finally:
             self._replica.backlogs.replace(())
             await connection.close()
@@ -121,6 +124,7 @@ class Dispatcher:
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         if self._replica.shares.is_enforced:
+            await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
             await self._subscribe(connection, queues.shares, self._on_shares)
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
@@ -178,6 +182,7 @@ class Dispatcher:
                     self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
                     is_waiting = await self._has_waiting_events(connection)
                 self._check_progress(is_waiting=is_waiting)
+                await self._announce_lost_outcomes()
                 await asyncio.wait(
                     (stopped, connection.closed),
                     timeout=REPLICA_CHECK_SECONDS,
@@ -185,6 +190,14 @@ class Dispatcher:
                 )
         finally:
             stopped.cancel()
+
+    async def _announce_lost_outcomes(self) -> None:
+        """The control plane asks any one replica, so all must know, including those that start later."""
+        if times := self._replica.shares.lost_outcomes.read():
+            notice = messages.notice_message(json.dumps(times).encode())
+            with contextlib.suppress(OSError, QueueFull):  # The next check repeats it.
+                async with asyncio.timeout(REPLICA_CHECK_SECONDS):
+                    await self._replica.publisher.publish(notice, self._queues.lost_outcomes)
 
     async def _count_replicas(self, connection: AmqpConnection) -> int:
         states = [await self._queues.declare(connection, queue) for queue in self._counted_queues]
@@ -207,6 +220,9 @@ class Dispatcher:
     def _on_shares(self, body: bytes) -> None:
         self._replica.shares.read_announcement(body)
         self._first_count.set()
+
+    def _on_lost_outcomes(self, body: bytes) -> None:
+        self._replica.shares.lost_outcomes.merge(json.loads(body))
 
     def _on_backlogs(self, body: bytes) -> None:
         if not self._intake.is_leader():

@@ -20,6 +20,7 @@ from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocke
 from automation.consumer.backlog_ledger import Ledger
 from automation.consumer.backlogs import PAUSE_SECONDS, Backlog, Subscriber, decode_backlogs, encode_backlogs
 from automation.consumer.function_settings import FunctionSettingsCache
+from automation.consumer.messages import notice_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.events.amqp_message import AmqpMessage
@@ -40,10 +41,7 @@ logger = logging.getLogger(__name__)
 
 
 def _to_message(backlogs: Iterable[Backlog]) -> AmqpMessage:
-    body, headers = encode_backlogs(backlogs), {DIRECTORY_HEADER: "true"}
-    return AmqpMessage(
-        routing_key="", message_id=None, content_type=None, headers=headers, body=body, timestamp=None
-    )
+    return replace(notice_message(encode_backlogs(backlogs)), headers={DIRECTORY_HEADER: "true"})
 
 
 class Leader:

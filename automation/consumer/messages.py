@@ -155,6 +155,13 @@ def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetim
     return _new_message(headers["ce-type"], headers.get("content-type", ""), attributes, body, now)
 
 
+def notice_message(body: bytes) -> AmqpMessage:
+    """Return a message from one replica to the others. It is not an event."""
+    return AmqpMessage(
+        routing_key="", message_id=None, content_type=None, headers={}, body=body, timestamp=None
+    )
+
+
 def outcome_message(event: ResponseEvent, now: datetime.datetime) -> AmqpMessage:
     """Return the message for an event on a function's behalf. Knative's source reads only its headers."""
     headers = {PREFIX + name: value for name, value in header_attributes(event.headers).items()}

@@ -117,6 +117,7 @@ class Outbox:
             await self._publish_outcome(stored, is_discarded=is_discarded)
         if is_discarded:
             replica.metrics.count_discard()
+            replica.shares.lost_outcomes.record(info)
             return True
         copy = messages.copy_for_route(message, destination.route, replica.system.time())
         store = partial(self._store_or_hold, stored, info, copy)

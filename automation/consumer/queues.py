@@ -40,6 +40,8 @@ class Queues:
         """The exchange on which the leader describes the backlogs to all replicas."""
         self.shares = shares_exchange(events_queue)
         """The exchange on which the dead-letter service announces its counts to all replicas."""
+        self.lost_outcomes = f"{self.notices}-lost-outcomes"
+        """The exchange on which the replicas tell each other which tenants have lost outcomes."""
         prefix = events_queue + BACKLOG_INFIX
         serial_queues = max(1, shared_backlogs // _SHARED_BACKLOGS_PER_SERIAL_QUEUE)
         self._serials = [f"{prefix}serial-{number}" for number in range(serial_queues)]

@@ -17,6 +17,7 @@ from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore, Que
 from automation.dead_letters.views import describe
 from automation.errors import PlatformError
 from automation.events.amqp_message import AmqpMessage
+from components.manifests.queue_limits import DEAD_LETTERS
 from kn_common.system import REAL, System
 
 _MAX_AGE_SECONDS: Final = 300.0
@@ -27,6 +28,9 @@ _MIN_AGE_SECONDS_PER_LETTER: Final = 0.005
 _FAST_GROWTH: Final = 0.05
 """A queue that has grown by this part of its limit is counted at once, before it can fill up."""
 _WAIT_SECONDS: Final = 1.5
+_EXPIRY_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000
+_LAST_COUNTS_SECONDS: Final = 2 * _MAX_AGE_SECONDS
+"""RabbitMQ does not report an expiry, so a dead letter with less time left counts as lost."""
 
 
 class DeadLetterCounts:
@@ -71,6 +75,7 @@ class DeadLetterCounts:
             "above_share": above_share,
             "discards": self._shares.is_enforced,
             "ample_room": self._shares.usage[DeadLetterQueue.WAITING].has_ample_room,
+            "lost_outcomes": self._shares.lost_outcomes.read(),
         }
 
     async def _count_if_changed(self) -> None:
@@ -89,11 +94,13 @@ class DeadLetterCounts:
 
     async def _count(self, depths: Mapping[DeadLetterQueue, int]) -> None:
         counts, by_tenant, policy = Counter[str](), defaultdict[str, Counter[str]](Counter), self._policy
-        usage = {queue: QueueUsage(self._max_length) for queue in DeadLetterQueue}
+        usage, now = {queue: QueueUsage(self._max_length) for queue in DeadLetterQueue}, self._system.now()
 
         def count(queue: DeadLetterQueue, message: AmqpMessage) -> Visit:
             stored = describe(message, most_replays=policy.most_replays, has_consumer=policy.has_consumer)
             usage[queue].add(stored)
+            if stored.is_outcome and 0 < _EXPIRY_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS:
+                self._shares.lost_outcomes.merge({find_tenant(stored): now.timestamp()})
             tenant_counts = by_tenant[find_tenant(stored)]
             if name := stored.listed_under:
                 tenant_counts[name] += 1

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from automation.dead_letters.lost_outcomes import LostOutcomes
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.dead_letters.views import POISON, DeadLetterInfo
 from components import stages
@@ -71,6 +72,7 @@ class DeadLetterShares:
     def __init__(self, defaults: str, system: System = REAL) -> None:
         self.is_enforced = includes_release(defaults, "v0.5")
         self.usage: Mapping[DeadLetterQueue, QueueUsage] = {queue: QueueUsage() for queue in DeadLetterQueue}
+        self.lost_outcomes = LostOutcomes(system)
         self._system = system
         self._counted_at = 0.0
         self._full_until = dict.fromkeys(DeadLetterQueue, -math.inf)

@@ -143,9 +143,14 @@ class DeadLetterInfo:
         return match[1] if match and not self.function else ""
 
     @property
+    def is_outcome(self) -> bool:
+        """Whether this is a function's response event."""
+        return self.routing_key.startswith(_OUTCOME_PREFIX)
+
+    @property
     def refused_outcome(self) -> RefusedOutcome | None:
         """The failed callback, if this is a function's outcome. A tenant cannot name another's function."""
-        if not self.routing_key.startswith(_OUTCOME_PREFIX):
+        if not self.is_outcome:
             return None
         refusal = find_refusal(
             (decode_error_data(self.attributes.get("knativeerrordata", "")) or "").encode()
@@ -159,7 +164,7 @@ class DeadLetterInfo:
         """Whether this is an outcome that no working receiver has refused."""
         status = self.attributes.get("knativeerrorcode")
         is_refused = self.reason == REJECTED or status == str(OutcomeRefused.status)
-        return self.routing_key.startswith(_OUTCOME_PREFIX) and not is_refused
+        return self.is_outcome and not is_refused
 
     @property
     def listed_under(self) -> str:

@@ -66,7 +66,8 @@ class Reason(enum.StrEnum):
     TASK_FAILING = "BackgroundTaskFailing"
     NOT_ISOLATED = "IsolationNotEnforced"
     SETTINGS_PENDING = "SettingsNotApplied"
-    """These seven apply to an environment."""
+    OUTCOMES_DISCARDED = "OutcomesDiscarded"
+    """These eight apply to an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)

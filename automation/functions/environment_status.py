@@ -8,7 +8,7 @@ from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
 from automation.functions.isolation_status import ENFORCEMENT_REMEDY, IGNORED
-from automation.functions.missed_work import DeadLetterReport, share_conditions
+from automation.functions.missed_work import DeadLetterReport, lost_outcome_conditions, share_conditions
 from automation.functions.remedies import trigger_remedies
 from automation.functions.shortages import Shortage, fleet_shortage_conditions
 from components.manifests import storage_volume
@@ -88,6 +88,8 @@ class EnvironmentObservations:
     requires_isolation: bool = False
     """Whether isolation that is not enforced is a failure."""
     dead_letter_report: DeadLetterReport = field(default_factory=DeadLetterReport)
+    lost_outcomes: Mapping[str, float] = field(default_factory=dict)
+    """The Unix time at which each tenant last lost an outcome."""
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not replayed automatically."""
@@ -193,6 +195,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         conditions += [
             Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
         ]
+    conditions += lost_outcome_conditions(observed.lost_outcomes)
     conditions += share_conditions(observed.dead_letter_report)
     for count, title, flag, query in (
         (observed.dead_letters, "in the dead-letter queue", "", ""),

@@ -10,6 +10,7 @@ from automation.functions.conditions import Condition, Level, Reason, Remedy
 from components import stages
 
 _MAX_NAMED_TENANTS: Final = 5
+_MAX_TENANTS_WITH_LOSSES: Final = 20
 
 
 @dataclass(frozen=True)
@@ -24,6 +25,8 @@ class DeadLetterReport:
     """Whether the further dead letters of these tenants are discarded."""
     has_ample_room: bool = False
     """Whether the queue is known to be less than half full."""
+    lost_outcomes: Mapping[str, float] = field(default_factory=dict)
+    """See `LostOutcomes.read`."""
 
     def is_filling_queue(self, name: str) -> bool:
         """Return whether a function has a part in taking its tenant above its share."""
@@ -73,6 +76,21 @@ def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
             else "fix or pause it and purge its dead letters, or set `defaults: v0.5` to limit each tenant",
             note="" if report.discards else "A full queue affects the events of all tenants.",
             remedies=(purge, _build_view_remedy(name)),
+        )
+
+
+def lost_outcome_conditions(lost_at: Mapping[str, float]) -> Iterator[Condition]:
+    """Yield an environment's condition for the tenants whose outcomes were discarded, the latest first."""
+    if tenants := sorted(lost_at, key=lambda tenant: -lost_at[tenant]):
+        noun = "tenants" if len(tenants) > 1 else "tenant"
+        latest = datetime.datetime.fromtimestamp(lost_at[tenants[0]], datetime.UTC)
+        yield Condition(
+            reason=Reason.OUTCOMES_DISCARDED,
+            level=Level.ASKS,
+            title=f"Outcomes of {noun} {texts.abbreviate(tenants, _MAX_TENANTS_WITH_LOSSES)} were discarded",
+            cause=f"last at {latest:%Y-%m-%d %H:%M} UTC; fix the callbacks, and resend the events",
+            note="This is shown for a day after a tenant's last loss.",
+            remedies=(_build_view_remedy(tenants[0]),),
         )
 
 

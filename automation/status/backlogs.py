@@ -52,6 +52,8 @@ class DeliveryReport:
     """The time without progress while events wait."""
     alarm: str = ""
     """Why RabbitMQ blocks publishers."""
+    lost_outcomes: Mapping[str, float] = field(default_factory=dict)
+    """See `LostOutcomes.read`."""
 
 
 class DeliveryReports(Protocol):

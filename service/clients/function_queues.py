@@ -45,6 +45,7 @@ class HttpFunctionQueues:
             counts.get("above_share", {}),
             counts.get("discards", False),
             counts.get("ample_room", False),
+            counts.get("lost_outcomes", {}),
         )
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:

@@ -59,7 +59,7 @@ def create_app(settings: Settings) -> Starlette:
         return Response(status_code=202)
 
     async def list_backlogs(request: Request) -> Response:
-        """Return the backlogs that have events, and whether this replica makes progress."""
+        """Return the backlogs that have events, this replica's progress, and who has lost outcomes."""
         backlogs = [
             {
                 "name": name,
@@ -73,7 +73,8 @@ def create_app(settings: Settings) -> Starlette:
             if backlog.events
         ]
         progress = {"stalled_seconds": round(dispatcher.stalled_seconds, 1), "alarm": replica.publisher.alarm}
-        return JSONResponse({**progress, "backlogs": backlogs})
+        lost_outcomes = replica.shares.lost_outcomes.read()
+        return JSONResponse({**progress, "backlogs": backlogs, "lost_outcomes": lost_outcomes})
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:

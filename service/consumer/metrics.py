@@ -11,7 +11,7 @@ from automation.consumer.config import DEAD_LETTERED, DELIVERED, DROPPED
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
-from service.observability.request_metrics import DISCARDS_HELP, RequestMetrics
+from service.observability.request_metrics import DISCARDS_HELP, LostOutcomesCollector, RequestMetrics
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
 """Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""
@@ -70,6 +70,7 @@ class Metrics(RequestMetrics):
         text = "Time for which events have waited while this replica finished none."
         self.watch("knative_lambda_consumer_stalled_seconds", text, lambda: dispatcher.stalled_seconds)
         self.registry.register(_BacklogCollector(replica))
+        self.registry.register(LostOutcomesCollector(replica.shares.lost_outcomes.read))
 
 
 class _BacklogCollector(Collector):

@@ -35,6 +35,7 @@ from service.dead_letters.metrics import Metrics
 from service.dead_letters.settings import Settings
 from service.dead_letters.sink import DeadLetterSink
 from service.observability.logs import fields
+from service.observability.request_metrics import LostOutcomesCollector
 from service.route_policy import DEAD_LETTER_ROUTES
 from service.routes.routing import Endpoint, build_routes
 from service.servers.health import Health
@@ -57,6 +58,7 @@ def create_app(settings: Settings) -> Starlette:
     """Create the application. Its lifespan runs the replay schedule and closes the store."""
     letters, sessions, background_sessions = _create_stores(settings)
     metrics, http, shares = Metrics(), settings.http, DeadLetterShares(settings.defaults)
+    metrics.registry.register(LostOutcomesCollector(shares.lost_outcomes.read))
     health = Health(lambda: _check_readiness(letters))
     manager = DeadLetterManager(sessions, settings.rules, metrics)
     scheduler = DeadLetterManager(background_sessions, settings.rules, metrics)

@@ -1,11 +1,13 @@
 """The metrics that every server has: its process, its requests and its errors."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Final, TypeVar
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
+from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.exposition import choose_encoder
+from prometheus_client.registry import Collector
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -66,6 +68,21 @@ class RequestMetrics:
 
     def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
         return Gauge(name, text, labels, registry=self.registry)
+
+
+class LostOutcomesCollector(Collector):
+    """The gauge of the consumer and the dead-letter service for `LostOutcomes.read`."""
+
+    def __init__(self, read: Callable[[], Mapping[str, float]]) -> None:
+        self._read = read
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """Yield series only for the tenants that have recently lost an outcome."""
+        text = "Unix time at which an outcome of a tenant was last discarded."
+        gauge = GaugeMetricFamily("dlq_outcome_discarded_timestamp_seconds", text, labels=["tenant"])
+        for tenant, at in self._read().items():
+            gauge.add_metric([tenant], at)
+        yield gauge
 
 
 def _initialize_series(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> _Metric:

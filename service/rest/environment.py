@@ -18,6 +18,7 @@ from automation.background.health_monitor import HealthMonitor
 from automation.background.renewals import Renewals
 from automation.background.task_failures import SharedTaskFailures
 from automation.concurrency.requesters import PLATFORM, acting_as
+from automation.dead_letters.lost_outcomes import LostOutcomes
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
@@ -89,6 +90,8 @@ class EnvironmentStatus:
         self._dead_letters = service.letters
         self._started_at = time.monotonic()
         self._latest = EnvironmentObservations()
+        self._lost_outcomes = LostOutcomes(system)
+        """Outlasts a restart of the process that has reported a loss."""
         self._checked_at = -math.inf
         self._running_check: asyncio.Task[None] | None = None
 
@@ -139,6 +142,8 @@ class EnvironmentStatus:
             )
             backlog, delivery, isolation = observations
             dead_letters, poison = depths
+            self._lost_outcomes.merge(delivery.lost_outcomes)
+            self._lost_outcomes.merge(report.lost_outcomes)
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._latest = EnvironmentObservations(
                 away=unavailable,
@@ -158,6 +163,7 @@ class EnvironmentStatus:
                 requires_isolation=self._settings.has_defaults("v0.5"),
                 dead_letters=dead_letters,
                 dead_letter_report=report,
+                lost_outcomes=self._lost_outcomes.read(),
                 poison=poison,
             )
         except PlatformError:  # This replica is saturated. A later request checks again.

@@ -337,6 +337,7 @@ def test_fault_fires_only_its_alert(environment: Environment, name: str) -> None
 
 
 NOT_YET = {
+    "dlq_outcome_discarded_timestamp_seconds",
     "duplicate_events_skipped_total",
     "knative_lambda_consumer_stalled_seconds",
     "knative_lambda_failing_events",

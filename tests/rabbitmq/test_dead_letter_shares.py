@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from automation.events.outcome_events import ERROR
+from automation.events.outcome_events import ERROR, SUCCESS
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import internal_queue
 from tests.rabbitmq.conftest import ARGS
@@ -53,6 +54,38 @@ def test_consumer_discards_until_the_tenant_has_room_again(replica, start, fail,
     eventually(lambda: consumer.metric("dlq_discarded_total") == 1)
     sink.api_request("POST", "/api/dlq/purge", json={"confirm": True}).raise_for_status()
     eventually(lambda: "eventDiscarded" not in fail(consumer, status))
+
+
+def test_every_consumer_knows_of_a_discarded_outcome(replica, start, subscriber, publish):
+    def read_losses(consumer):
+        return consumer.client.get("/backlogs").json()["lost_outcomes"]
+
+    sink = start(**SHARES, INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
+    for number in range(5):
+        sink.store(id=str(number))
+    eventually(lambda: sink.api_request("GET", "/dlq/counts").json().get("above_share"))
+    first, second = (replica(**SHARES, SUBSCRIBER_TYPES=SUCCESS) for _ in range(2))
+    assert read_losses(first) == read_losses(second) == {}
+
+    subscriber.answers["outcome"] = [400]
+    publish("outcome", type=SUCCESS, thirdpartyid="acme", to=("cloud-events", SUCCESS))
+
+    eventually(lambda: [*read_losses(first)] == [*read_losses(second)] == ["acme"])
+    later = replica(**SHARES, SUBSCRIBER_TYPES=SUCCESS)
+    eventually(lambda: [*read_losses(later)] == ["acme"])
+    assert later.metric('dlq_outcome_discarded_timestamp_seconds{tenant="acme"}') > 0
+    assert later.metric("dlq_discarded_total") == 0
+
+
+@pytest.mark.parametrize("headers", [{}, REPLY | {"ce-type": SUCCESS}], ids=["plain", "event"])
+def test_response_above_the_message_limit_is_a_final_failure(replica, subscriber, fail, headers):
+    subscriber.replies[path("pay")], subscriber.bodies[path("pay")] = headers, bytes(MAX_MESSAGE_BYTES + 1)
+
+    outcome = fail(replica(SUBSCRIBER_TYPES=f"{ERROR},{SUCCESS}"), 200)
+
+    assert (outcome["error"]["code"], outcome["willReplay"]) == ("RUNTIME_ERROR", False)
+    assert "the response is larger than" in outcome["error"]["message"]
+    assert subscriber.paths.count(path("pay")) == 1
 
 
 def test_consumer_of_an_earlier_stack_reports_at_once_and_keeps_all(replica, start, fail, limit):

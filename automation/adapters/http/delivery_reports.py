@@ -34,7 +34,10 @@ class HttpDeliveryReports:
                 for entry in document["backlogs"]
             }
             return DeliveryReport(
-                backlogs=backlogs, stalled_seconds=document["stalled_seconds"], alarm=document["alarm"]
+                backlogs=backlogs,
+                stalled_seconds=document["stalled_seconds"],
+                alarm=document["alarm"],
+                lost_outcomes=document.get("lost_outcomes", {}),
             )
         except (ValueError, KeyError, TypeError):  # The consumer of an earlier release responds with 404.
             raise DependencyUnavailable(f"the Broker reports no backlogs: status {response.status}") from None

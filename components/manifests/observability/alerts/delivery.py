@@ -168,6 +168,15 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         summary="{{ $value }} events failed on every replay and will not be retried again.",
         command=f"{_LIST_DEAD_LETTERS} --poison",
     )
+    # The range keeps the alert firing after the pod that has discarded the outcome is gone.
+    discarded_at = scope.ours("dlq_outcome_discarded_timestamp_seconds")
+    yield Alert(
+        name="OutcomesDiscarded",
+        when=f"time() - max by (tenant) (max_over_time({discarded_at}[1h])) < 3600",
+        lasts="0m",
+        summary="Outcomes of tenant {{ $labels.tenant }} were discarded. Their callbacks will not arrive.",
+        command="kn-lambda doctor",
+    )
     # Fires on five failures within 30 minutes or six replay intervals, whichever is longer.
     minutes = max(30, scope.replay_seconds // 10)
     failed_replays = scope.handler("dlq_replay_failure_total")

@@ -432,6 +432,25 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 5x20
   at: 1m
   fires: ["1 events failed on every replay and will not be retried again."]
+- alert: OutcomesDiscarded
+  case: the series appears with the first loss, and its pod ends; another environment does not count
+  series:
+    dlq_outcome_discarded_timestamp_seconds{$dead_letters,tenant="acme"}: _x5 (_|290) stale
+    dlq_outcome_discarded_timestamp_seconds{namespace="knative-lambda-prd",tenant="other"}: _x5 290x90
+  at: 5m
+  ends: 65m
+  labels: {tenant: acme}
+  fires: ["Outcomes of tenant acme were discarded. Their callbacks will not arrive."]
+  next: kn-lambda doctor
+- alert: OutcomesDiscarded
+  case: consumers know of an old loss, and one of them restarts before the next
+  series:
+    dlq_outcome_discarded_timestamp_seconds{$ours,pod="1",tenant="acme"}: -4000x4 stale _x4 (-4000|590)x90
+    dlq_outcome_discarded_timestamp_seconds{$ours,pod="2..3",tenant="acme"}: -4000x10 (-4000|590)x90
+  at: 10m
+  ends: 70m
+  labels: {tenant: acme}
+  fires: ["Outcomes of tenant acme were discarded. Their callbacks will not arrive."]
 - alert: DeadLetterReplaysFail
   case: five replays and passes within half an hour come to nothing
   series:

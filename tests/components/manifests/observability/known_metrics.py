@@ -65,7 +65,10 @@ DEAD_LETTERS = {
 }
 """The dead letter handler's queried metrics, with their target labels."""
 
-CONSUMER = {"knative_lambda_consumer_stalled_seconds": {"job", "namespace"}}
+CONSUMER = {
+    "knative_lambda_consumer_stalled_seconds": {"job", "namespace"},
+    "dlq_outcome_discarded_timestamp_seconds": {"job", "namespace", "tenant"},
+}
 """The consumer's queried metrics, with their target labels."""
 
 FOREIGN = {**CONSUMER, **DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **KUBELET, **RABBITMQ, **PROMETHEUS}
