@@ -92,6 +92,7 @@ GATE_PATHS = (
     "tests/docs/",
     "tests/e2e/platforms/test_first_steps.py::test_tutorial_output_matches_commands",
     "tests/e2e/platforms/test_laptop.py",
+    "tests/e2e/platforms/test_temporary_platform.py::test_customers_example_is_one_command",
     "tests/e2e/platforms/test_temporary_platform.py::test_typescript_backend_compiles_and_runs",
     "tests/e2e/platforms/test_temporary_platform.py::test_two_platforms_run_at_once",
     "tests/e2e/platforms/test_tenant_deletion.py::test_marker_of_a_deleted_tenant_is_found_nowhere",
