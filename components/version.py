@@ -1,6 +1,6 @@
 """The version of the release."""
 
-VERSION = "0.5.0"
+VERSION = "0.6.0"
 """The only definition of the version number."""
 
 DEFAULTS_VARIABLE = "RELEASE_DEFAULTS"
