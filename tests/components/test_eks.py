@@ -50,11 +50,14 @@ CORRECTIONS = {
 }
 """What an upgrade changes in a stack whose configuration stays the same."""
 CLUSTER_OPERATOR = "rabbitmq-cluster-operator-Deployment/rabbitmq-system/rabbitmq-cluster-operator"
-CORRECTIONS_SINCE_0_4 = {
-    **NEW_PERMISSIONS,
+CORRECTIONS_SINCE_0_5 = {
     "platform-image-job": "create-replacement",  # every release builds its image
     "platform-service-deployment": "update",
     "platform-dead-letters-deployment": "update",
+}
+CORRECTIONS_SINCE_0_4 = {
+    **CORRECTIONS_SINCE_0_5,
+    **NEW_PERMISSIONS,
     f"platform-operators-{CLUSTER_OPERATOR}": "update",  # the image of new clusters
 }
 WITH_CONSUMER_AND_ALERTS = {
@@ -257,3 +260,27 @@ def test_unchanged_stack_of_0_4_gets_only_corrections(project, tmp_path, keys, c
         assert (project.list_stateful(), project.preview()) == (stateful, {})
     sources = [item["inputs"] for item in project.list_resources() if "-image-source-" in item["urn"]]
     assert {"binaryData" in config_map for config_map in sources} == {True}, "no hook can fill a file"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("keys", "corrections"),
+    [
+        ({"awsEksCluster": CLUSTER}, {}),
+        (
+            {"stores": "cluster", "operators": "all", "eventingDelivery": "amqp"},
+            {"platform-consumer-deployment": "update"},
+        ),
+    ],
+    ids=["eks", "in-cluster"],
+)
+def test_unchanged_stack_of_0_5_gets_only_corrections(project, tmp_path, keys, corrections):
+    project.configure(**keys, operatorsMirror=str(write_mirror(tmp_path / "mirror")), defaults="v0.5")
+    deploy_with(extract_release("c83ff5be", tmp_path / "release"), project)
+    stateful = project.list_stateful()
+
+    steps = {name: op for name, op in project.preview().items() if "-image-source-" not in name}
+
+    assert steps == CORRECTIONS_SINCE_0_5 | corrections
+    project.up()
+    assert (project.list_stateful(), project.preview()) == (stateful, {})

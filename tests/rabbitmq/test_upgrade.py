@@ -1,4 +1,4 @@
-"""Tests that the data and the queued messages of release 0.4.0 survive an upgrade.
+"""Tests that the data and the queued messages of releases 0.4.0 and 0.5.0 survive an upgrade.
 
 Each release runs its own control plane, consumer and dead-letter service, on the same folder and RabbitMQ.
 """
@@ -18,6 +18,7 @@ from local.emulator.addresses import NAMESPACE, Addresses
 from tests.e2e.platforms import test_upgrade as upgrade
 from tests.kn_lambda.cli_helpers import write_files
 from tests.rabbitmq.conftest import ARGS, Operator
+from tests.rabbitmq.delivery_modes import CALLBACK_KEY
 from tests.rabbitmq.senders import queue_depths
 from tests.rabbitmq.sinks import Sink, spawn
 from tests.rabbitmq.test_delivery_contract import CODE
@@ -37,7 +38,7 @@ print(json.dumps([*topology(args).values(), *connections(args).values()]))
 EXPECTED_CHANGES = (
     r"^ /runs(\?third_party_id=(busy|failing)\S+)? (count|continue):",
     r" (last_failure|invocations): None became",
-    r"/suspended/parser status backlog events: 0 became 7$",
+    r"/suspended/parser status backlog events: [05] became 7$",
     r" note: 'Its events are held",
 )
 """The effects of the messages that are sent after the state is read, and a reworded note."""
@@ -57,7 +58,7 @@ def start_release(rabbit, vhost, variables, as_consumer):
             "DEAD_LETTERS_URL": f"http://127.0.0.1:{sink_port}",
             "FUNCTION_TRIGGERS": "false",
         }
-        with replace(release, variables=service).start() as running:
+        with replace(release, variables=release.variables | service).start() as running:
             gateway, launch = Addresses.load(release.data).gateway, partial(spawn, code=release.code)
             sink_variables = variables | {
                 "PORT": str(sink_port),
@@ -84,8 +85,11 @@ def start_release(rabbit, vhost, variables, as_consumer):
         yield start
 
 
-def test_state_and_messages_survive_upgrade(start_release, subscriber, publish, rabbit, vhost, tmp_path):
-    previous = upgrade.Release(extract_release("da19005a", tmp_path / "release"), tmp_path / "work")
+@pytest.mark.parametrize("commit", ["da19005a", "c83ff5be"])
+def test_state_and_messages_survive_upgrade(
+    commit, start_release, subscriber, publish, rabbit, vhost, tmp_path
+):
+    previous = upgrade.Release(extract_release(commit, tmp_path / "release"), tmp_path / "work")
     write_files(previous.work, {"parser/handler.py": CODE % subscriber.url, "parser/function.yaml": SERIAL})
 
     def send(tenant, prefix, count):
@@ -137,3 +141,36 @@ def test_state_and_messages_survive_upgrade(start_release, subscriber, publish, 
         upgrade.continue_work(new, token)
         eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected | held)
         eventually(lambda: (count_held(), new.get("/api/dlq/letters")["letters"]) == (0, []))
+
+
+def test_waiting_outcomes_and_bucket_owner_survive(
+    start_release, subscriber, publish, rabbit, vhost, tmp_path
+):
+    (key_file := tmp_path / "outcome-key").write_text(CALLBACK_KEY)
+    settings = {"RELEASE_DEFAULTS": "v0.5", "OUTCOME_KEY_FILE": str(key_file)}
+    previous = upgrade.Release(extract_release("c83ff5be", tmp_path / "release"), tmp_path / "work")
+    write_files(previous.work, {"parser/handler.py": "def handler(event): return 1"})
+    blocks = [
+        f"block-{number}" for number in range(60)
+    ]  # more than a tenant's slots, so that some are queued
+    expected = {(tenant, name) for tenant in ("acme", "globex") for name in blocks}
+
+    def list_results():
+        return {(body["tenant"], body["event"]["id"]) for body in subscriber.find_callbacks()}
+
+    with reserve_port() as port:  # Nothing listens there, so the receiver has an outage.
+        unreachable = settings | {"OUTCOME_CALLBACK_URL": f"http://127.0.0.1:{port}/"}
+        with start_release(replace(previous, variables=unreachable)) as old:
+            for tenant in ("acme", "globex"):
+                old.kn(f"deploy parser --tenant {tenant}")
+            for tenant, name in expected:
+                publish(name, type=START_EVENT, source=f"network.notifi.{tenant}", subject="parser")
+            eventually(lambda: sum(queue_depths(rabbit, vhost, "outcomes")))
+    (owner_object,) = previous.data.glob("buckets/*/provenance/owner")
+    owner = owner_object.read_bytes()
+    owner_object.unlink()  # The new release recognizes the object only if it would write the same.
+
+    reachable = settings | {"OUTCOME_CALLBACK_URL": subscriber.url}
+    with start_release(replace(previous, code=ROOT, variables=reachable)) as new:
+        eventually(list_results, 180, until=lambda results: results == expected)
+        assert (new.get("/api/dlq/letters")["letters"], owner_object.read_bytes()) == ([], owner)
