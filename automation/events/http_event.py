@@ -4,13 +4,15 @@ import datetime
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import REQUIRED, TRACE, is_structured
-from automation.events.json_members import MAX_DECODED_BYTES, read_members
+from automation.events.json_members import MAX_DECODED_BYTES, find_members
 from automation.events.size_limits import MAX_STORED_ATTRIBUTES_BYTES
+
+_DATA_MEMBERS: Final = ("data", "data_base64")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,10 +75,10 @@ def structured_attributes(body: bytes) -> dict[str, str]:
     return {
         name: str(value).encode("utf-8", "replace").decode()
         for name, value in document.items()
-        if isinstance(value, str | int) and name not in {"data", "data_base64"}
+        if isinstance(value, str | int) and name not in _DATA_MEMBERS
     }
 
 
 def _read_scalars(body: bytes) -> dict[str, Any]:
-    members = read_members(body).items()
-    return {name: json.loads(text) for name, text in members if name != "data" and text[:1] not in b"[{"}
+    members = ((name, text) for name, text in find_members(body).items() if name not in _DATA_MEMBERS)
+    return {name: json.loads(bytes(text)) for name, text in members if text[0] not in b"[{"}

@@ -9,7 +9,7 @@ import re
 from collections.abc import Container, Mapping
 from typing import Final
 
-from automation.events.json_text import JsonText, encode
+from automation.events.json_text import JsonText, to_json_text
 
 _SEPARATOR: Final = re.compile(r"\s*(?:[{,:]\s*)?")
 _DECODER: Final = json.JSONDecoder(parse_int=len)
@@ -20,10 +20,17 @@ _MAX_MEMBERS: Final = 10_000
 _NO_BRACKETS: Final = r'[^"\[\]{}]++|"(?:[^"\\]++|\\.)*+"'
 _TO_NEXT_BRACKET: Final = re.compile(rf"(?:{_NO_BRACKETS}|[\[{{](?:{_NO_BRACKETS})*+[\]}}])*+([\[\]{{}}])")
 """It passes over strings, and over arrays and objects that contain no others."""
+_STRING: Final = re.compile(r'"(?:[^"\\\x00-\x1f]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+"')
 
 
 def read_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, JsonText]:
     """Return an object's members with the original text of their values. Raises ValueError for others."""
+    members = find_members(body, rejects_duplicates=rejects_duplicates)
+    return {name: JsonText(value) for name, value in members.items()}
+
+
+def find_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, memoryview]:
+    """Like `read_members`, but without a copy of the values, which can have megabytes."""
     if (encoding := json.detect_encoding(body)) != "utf-8":
         body = body.decode(encoding, "surrogatepass").encode("utf-8", "surrogatepass")
     # In Latin-1, a position in the text is also a position in the body.
@@ -37,7 +44,7 @@ def read_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, 
             raise ValueError("an object has duplicate keys")
         start = _skip_separator(text, position)
         position = _skip_value(text, start)
-        members[name] = JsonText(body[start:position])
+        members[name] = memoryview(body)[start:position]
         if len(members) > _MAX_MEMBERS and len(body) > MAX_DECODED_BYTES:
             raise ValueError(f"the object has more than {_MAX_MEMBERS} members")
     return members
@@ -45,12 +52,16 @@ def read_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, 
 
 def replace_members(body: bytes, added: Mapping[str, str], removed: Container[str] = ()) -> bytes:
     """Return an object with some members set and others removed. See `read_members`."""
-    kept = {name: value for name, value in read_members(body).items() if name not in removed}
-    return bytes(encode({**kept, **added}))
+    kept = {name: value for name, value in find_members(body).items() if name not in removed}
+    members = kept | {name: memoryview(to_json_text(value)) for name, value in added.items()}
+    parts = [part for name, value in members.items() for part in (b",", to_json_text(name), b":", value)]
+    return b"".join([b"{", *parts[1:], b"}"])
 
 
 def _skip_value(text: str, start: int) -> int:
     """Return the end of a value. In a large or very deep document, arrays and objects are not validated."""
+    if len(text) > MAX_DECODED_BYTES and (string := _STRING.match(text, start)):
+        return string.end()
     if not text.startswith(("[", "{"), start):
         return _DECODER.raw_decode(text, start)[1]
     if len(text) <= MAX_DECODED_BYTES:
