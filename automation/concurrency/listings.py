@@ -33,15 +33,15 @@ class TenantKeys:
     position: int | None = None
     """The position of the ID among a key's segments, unless the ID follows the prefix."""
 
-    def find(self, objects: Bucket, tenant: str) -> list[str]:
-        """Return the keys of a tenant and its stages. With a `position`, it lists those of all tenants."""
+    def find(self, objects: Bucket, tenant: str) -> Iterator[str]:
+        """Yield the keys of a tenant and its stages. With a `position`, it lists those of all tenants."""
         if (position := self.position) is None:
-            return [key for prefix in tenant_prefixes(self.prefix, tenant) for key in objects.keys(prefix)]
-        return [
+            return (key for prefix in tenant_prefixes(self.prefix, tenant) for key in objects.keys(prefix))
+        return (
             key
             for key in objects.keys(self.prefix)
             if abs(position) < len(segments := key.split("/")) and stages.includes(tenant, segments[position])
-        ]
+        )
 
 
 class Scan:

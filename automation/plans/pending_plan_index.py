@@ -215,7 +215,7 @@ def _sortable_time(time: datetime.datetime) -> str:
 
 def find_keys(objects: Bucket, tenant: str) -> Iterator[list[str]]:
     """Yield the keys of a tenant's stored events, and then those of their plans."""
-    plans = TenantKeys(FOLDER, -3).find(objects, tenant)
+    plans = list(TenantKeys(FOLDER, -3).find(objects, tenant))
     events = {EVENTS_FOLDER + key.split("/")[-1] for key in plans}
     yield [key for key in objects.keys(EVENTS_FOLDER) if key in events]
     yield plans

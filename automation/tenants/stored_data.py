@@ -5,6 +5,7 @@ indexes are listed in full, because earlier releases did not index everything by
 """
 
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
 from automation.builds import built_images, entries, revision_code
@@ -19,6 +20,8 @@ from automation.runs import dropped_records, invocation_history, record, summary
 from automation.secrets import secret_changes
 from automation.tenants import held_events
 
+_GROUP_SIZE: Final = 1000
+"""A tenant can have millions of held events, runs and logs, whose keys would not fit into memory."""
 _TENANT_KEYS: Final = (
     *built_images.TENANT_KEYS,
     *chain.TENANT_KEYS,
@@ -45,6 +48,8 @@ def find_keys(objects: ReadableBucket, tenant: str) -> Iterator[list[str]]:
         yield [key for folder in folders for key in objects.keys(folder)]
     yield from entries.find_keys(objects, tenant)
     yield from pending_plan_index.find_keys(objects, tenant)
-    yield from (keys.find(objects, tenant) for keys in _TENANT_KEYS)
+    for found in (keys.find(objects, tenant) for keys in _TENANT_KEYS):
+        while group := list(islice(found, _GROUP_SIZE)):
+            yield group
     yield secret_changes.find_keys(objects, tenant)
     yield signed_invocations.find_keys(objects, tenant)
