@@ -16,7 +16,6 @@ from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
 from automation.events.http_event import HttpEvent, structured_attributes
 from automation.events.json_members import read_members
-from automation.events.model import ResponseEvent
 from automation.events.trace_context import CORRELATION_HEADER
 from components.manifests.function import START_EVENT
 
@@ -160,13 +159,6 @@ def notice_message(body: bytes) -> AmqpMessage:
     return AmqpMessage(
         routing_key="", message_id=None, content_type=None, headers={}, body=body, timestamp=None
     )
-
-
-def outcome_message(event: ResponseEvent, now: datetime.datetime) -> AmqpMessage:
-    """Return the message for an event on a function's behalf. Knative's source reads only its headers."""
-    headers = {PREFIX + name: value for name, value in header_attributes(event.headers).items()}
-    content_type = headers["content-type"] = event.headers["content-type"]
-    return _new_message(headers["ce-type"], content_type, headers, event.body, now)
 
 
 def start_message(body: bytes, now: datetime.datetime) -> AmqpMessage:

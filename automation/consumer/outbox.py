@@ -22,7 +22,7 @@ from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION, Destination
 from automation.dead_letters.causes import REJECTED
 from automation.dead_letters.model import ROUTE_HEADER, failure_attributes, to_stored_message, with_failure
-from automation.dead_letters.outcomes import build_outcome
+from automation.dead_letters.outcomes import build_outcome, outcome_message
 from automation.dead_letters.views import DeadLetterInfo, describe
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.amqp_message import AmqpMessage
@@ -174,7 +174,7 @@ class Outbox:
             is_discarded=is_discarded,
         )
         if outcome := await self.parse(len(dead_letter.body), build, dead_letter, now):
-            await self.publish_reply(messages.outcome_message(outcome, now))
+            await self.publish_reply(outcome_message(outcome, now))
 
     async def _hold(self, copy: AmqpMessage) -> None:
         """Publish a failed event once more, so that it is rejected in the events queue.

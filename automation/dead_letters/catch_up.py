@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from automation.dead_letters.overflow import HEADER_BYTES, receiver_key
+from automation.dead_letters.overflow import receiver_key
 from automation.dead_letters.views import DeadLetterInfo
 
 MAX_WINDOW: Final = 1000
@@ -27,15 +27,17 @@ class CatchUp:
         self._since = previous._started_at if previous else now
         self._processed: Counter[str] = previous.replayed.copy() if previous else Counter()
         self._selected_bytes = Counter[str]()
-        self._free_bytes = max_bytes
+        self._max_bytes = self._free_bytes = max_bytes
         self._share_bytes = max_bytes // max(2, len(self._processed))
 
     def select(self, stored: DeadLetterInfo, *, is_due: bool) -> bool:
         """Return whether the run may need a dead letter. No receiver gets more than its share of memory."""
-        key, size = receiver_key(stored), stored.size_bytes + HEADER_BYTES
-        if stored.replays and stored.kept_at and stored.kept_at >= self._since:
+        key, size = receiver_key(stored), stored.memory_bytes
+        if key in self._processed and stored.replays and stored.kept_at and stored.kept_at >= self._since:
             self._processed[key] -= 1
-        has_room = self._selected_bytes[key] < self._share_bytes and self._free_bytes > 0
+        has_room = (
+            self._selected_bytes[key] < self._share_bytes and min(size, self._max_bytes) <= self._free_bytes
+        )
         if not (is_due and has_room and self._compute_window(stored) > 0):
             return False
         self._selected_bytes[key] += size

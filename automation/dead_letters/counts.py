@@ -8,6 +8,7 @@ import contextlib
 import math
 from collections import Counter, defaultdict
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -17,6 +18,7 @@ from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore, Que
 from automation.dead_letters.views import describe
 from automation.errors import PlatformError
 from automation.events.amqp_message import AmqpMessage
+from automation.events.function_ids import NAME, is_function_id
 from components.manifests.queue_limits import DEAD_LETTERS
 from kn_common.system import REAL, System
 
@@ -31,6 +33,8 @@ _WAIT_SECONDS: Final = 1.5
 _EXPIRY_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000
 _LAST_COUNTS_SECONDS: Final = 2 * _MAX_AGE_SECONDS
 """RabbitMQ does not report an expiry, so a dead letter with less time left counts as lost."""
+_MAX_NAMES: Final = 10_000
+"""How many tenants and how many functions are told apart. Each dead letter could name another one."""
 
 
 class DeadLetterCounts:
@@ -98,11 +102,14 @@ class DeadLetterCounts:
 
         def count(queue: DeadLetterQueue, message: AmqpMessage) -> Visit:
             stored = describe(message, most_replays=policy.most_replays, has_consumer=policy.has_consumer)
+            tenant, name = find_tenant(stored), stored.listed_under
+            if tenant not in by_tenant and not (len(by_tenant) < _MAX_NAMES and NAME.accepts(tenant)):
+                stored, tenant = replace(stored, attributes={}), ""  # It still uses the queue's room.
             usage[queue].add(stored)
             if stored.is_outcome and 0 < _EXPIRY_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS:
-                self._shares.lost_outcomes.merge({find_tenant(stored): now.timestamp()})
-            tenant_counts = by_tenant[find_tenant(stored)]
-            if name := stored.listed_under:
+                self._shares.lost_outcomes.merge({tenant: now.timestamp()})
+            tenant_counts = by_tenant[tenant]
+            if name in counts or (len(counts) < _MAX_NAMES and is_function_id(*name.partition("/")[::2])):
                 tenant_counts[name] += 1
                 counts[name] += not stored.is_overflow
             return Visit.PASS

@@ -4,12 +4,16 @@ Each dead letter carries its own replay count and storage time, so no other stor
 """
 
 import asyncio
+import bisect
 import builtins
 import datetime
+import json
+import logging
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
-from itertools import compress
+from itertools import accumulate, compress, takewhile
 from typing import Any, Final, Protocol
 
 from automation.concurrency.requesters import requester
@@ -17,6 +21,7 @@ from automation.concurrency.threads import FairSemaphore
 from automation.dead_letters.catch_up import CatchUp
 from automation.dead_letters.causes import SUBSCRIBER_DOWN
 from automation.dead_letters.filters import Query
+from automation.dead_letters.outcomes import awaits_final_outcome, build_final_outcome
 from automation.dead_letters.overflow import OverflowPass, receiver_key
 from automation.dead_letters.stores import (
     DeadLetterQueue,
@@ -30,6 +35,7 @@ from automation.dead_letters.stores import (
 from automation.dead_letters.tenant_replays import check_replay
 from automation.dead_letters.views import (
     CATEGORIES,
+    MAX_NAME_LENGTH,
     MAX_NAMED,
     TRANSIENT,
     DeadLetterInfo,
@@ -41,12 +47,26 @@ from automation.dead_letters.views import (
 from automation.events.amqp_message import AmqpMessage
 from components import stages
 from components.manifests.amqp_variables import ReplayVariables
+from components.manifests.queue_limits import DEAD_LETTERS
 from kn_common.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
-"""Maximum total size of the bodies in memory. Further dead letters wait for the next call."""
+"""Maximum memory for selected dead letters. Further ones wait for the next call."""
+_MAX_PAGE_BYTES: Final = 2 * 1024 * 1024
+"""Maximum size of a page as JSON. It has room for 1,000 dead letters, unless their attributes are long."""
 _CONCURRENT_REPLAYS: Final = 50
 """How many replays wait for their confirmations at a time."""
+_CONCURRENT_BYTES: Final = 1024 * 1024
+"""Larger dead letters are replayed one by one, because the client makes several copies of each."""
+EXPIRY_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000 - 12 * 3600
+"""RabbitMQ drops an expired message silently, so one that awaits its final outcome is removed earlier.
+
+The margin covers the longest interval between scheduled replays, a full queue, and an outage of the service.
+"""
+_EXPIRED: Final = "the dead letter expired before its automatic replay"
+_PURGED: Final = "the dead letter was purged before its automatic replay"
+
+logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,6 +76,8 @@ class ReplayPolicy(ReplayVariables):
     longest_wait_seconds: float = 6 * 3600.0
     has_consumer: bool = False
     """Whether the platform's consumer is deployed. Only it causes overflow."""
+    promises_replays: bool = True
+    """Whether the outcome of a transient dead letter has `willReplay: true`."""
 
     def wait_seconds(self, replays: int) -> float:
         """Return the delay before the next scheduled replay, given the number of earlier replays."""
@@ -133,8 +155,9 @@ class CauseSummary:
         if stored.kept_at:
             self.times = [min([*self.times, stored.kept_at]), max([*self.times, stored.kept_at])]
         for names, name in ((self.subjects, "subject"), (self.types, "type")):
-            if len(names) < MAX_NAMED and stored.attributes.get(name, "") not in ("", *names):
-                names.append(stored.attributes[name])
+            value = stored.attributes.get(name, "")[:MAX_NAME_LENGTH]
+            if len(names) < MAX_NAMED and value not in ("", *names):
+                names.append(value)
 
     def document(self) -> dict[str, Any]:
         """Return the summary as JSON."""
@@ -147,8 +170,15 @@ class DeadLetterManager:
     """Manages dead letters. Only one call at a time has access to them, across all processes."""
 
     def __init__(
-        self, sessions: QueueSessions, policy: ReplayPolicy, metrics: ReplayMetrics, system: System = REAL
+        self,
+        sessions: QueueSessions,
+        policy: ReplayPolicy,
+        metrics: ReplayMetrics,
+        system: System = REAL,
+        reserve_memory: Callable[[int], AbstractAsyncContextManager[object]] = nullcontext,
     ) -> None:
+        """`reserve_memory` waits until the events that the process receives leave room for a large replay."""
+        self._reserve_memory = reserve_memory
         self._system = system
         self._sessions = sessions
         self._policy = policy
@@ -192,24 +222,30 @@ class DeadLetterManager:
     async def list(self, queue_kind: DeadLetterQueue, query: Query, *, after: str = "") -> dict[str, Any]:
         """Return a page of dead letters as JSON, oldest first. `after` is the previous page's `next`."""
         now = self._system.now()
-        matching: builtins.list[DeadLetterInfo] = []
+        page: builtins.list[tuple[str, str]] = []  # The sort key and the JSON of each dead letter.
+        total, page_bytes, first_omitted = 0, 0, ""
 
         def collect(message: AmqpMessage) -> Visit:
+            nonlocal total, page_bytes, first_omitted
             stored = self._describe(message)
-            if query.matches(stored, now):
-                matching.append(stored)
+            if not query.matches(stored, now):
+                return Visit.PASS
+            total, key = total + 1, _sort_key(stored)
+            if key > after and (not first_omitted or key < first_omitted):
+                bisect.insort(page, (key, entry := json.dumps(stored.document(now))))
+                page_bytes += len(entry)
+            while len(page) > query.count or (len(page) > 1 and page_bytes > _MAX_PAGE_BYTES):
+                first_omitted, entry = page.pop()
+                page_bytes -= len(entry)
             return Visit.PASS
 
         async with self._sessions.open(queue_kind) as session:
             _, complete = await session.scan(collect)
-        matching.sort(key=_sort_key)
-        remaining = [stored for stored in matching if _sort_key(stored) > after]
-        page = remaining[: query.count]
         return {
-            "letters": [stored.document(now) for stored in page],
+            "letters": [json.loads(entry) for _, entry in page],
             "count": len(page),
-            "total": len(matching),
-            "next": _sort_key(page[-1]) if len(remaining) > len(page) else None,
+            "total": total,
+            "next": page[-1][0] if first_omitted else None,
             "complete": complete,
         }
 
@@ -238,9 +274,10 @@ class DeadLetterManager:
         """Permanently delete the matching dead letters, and return their number and their runs."""
         async with self._sessions.open(queue_kind) as session:
             selected, complete = await session.scan(self._select_matching(query))
-            for message in selected:
+            # A purge is the remedy for full queues, so it must not depend on room for the outcomes.
+            for message in await self._remove(session, selected, _PURGED):
                 await session.delete(message)
-                self._metrics.count_purge(1)
+            self._metrics.count_purge(len(selected))
         calls = filter(None, (self._describe(purged.message).call for purged in selected))
         return {"purged": len(selected), "complete": complete, "run_ids": [call["run_id"] for call in calls]}
 
@@ -298,23 +335,26 @@ class DeadLetterManager:
         now = self._system.now()
         crashed_receivers: set[str] = set()
         slots = FairSemaphore[None](self._policy.batch, self._system)
-        has_overflow = has_more = False
+        has_overflow = has_more = has_expired = False
         catch_up = self._catch_up = CatchUp(self._catch_up, MAX_SELECTED_BYTES, now)
 
-        def has_turn(stored: DeadLetterInfo) -> bool:
-            receiver = stored.attributes.get("knativeerrordest", "")
-            if stored.cause != SUBSCRIBER_DOWN or not receiver:
-                return True
-            is_first = receiver not in crashed_receivers
-            crashed_receivers.add(receiver)
-            return is_first
+        def take_turn(stored: DeadLetterInfo) -> bool:
+            receiver = (
+                stored.attributes.get("knativeerrordest", "") if stored.cause == SUBSCRIBER_DOWN else ""
+            )
+            if receiver in crashed_receivers or not slots.acquire(requester(stored.owner)):
+                return False
+            if receiver:
+                crashed_receivers.add(receiver)
+            return True
 
         def is_selected(stored: DeadLetterInfo) -> bool:
-            nonlocal has_overflow, has_more
+            nonlocal has_overflow, has_more, has_expired
+            has_expired |= self._is_expired(stored, now)
             has_overflow |= stored.is_overflow
             if not self._is_due(stored, now):
                 return False
-            is_in_batch = has_turn(stored) and slots.acquire(requester(stored.owner))
+            is_in_batch = take_turn(stored)
             has_more |= not is_in_batch
             return is_in_batch
 
@@ -322,10 +362,13 @@ class DeadLetterManager:
             DeadLetterQueue.WAITING, self._select(is_selected, slots.capacity), admit, force=False
         )
         catch_up.replayed = report.receivers
+        if has_expired or not report.complete:
+            while await self._expire_batch(now):
+                await asyncio.sleep(self._policy.gap_seconds)
         if (has_more or not report.complete) and not (report.stopped or report.failed):
             await self._replay_more(catch_up, now, admit, report)
         self._failed_ids.update(letter["id"] for letter in report.failed)
-        if report.is_empty:
+        if report.is_empty or len(self._failed_ids) > DEAD_LETTERS["max-length"]:  # Some have left the queue.
             self._failed_ids.clear()
         if has_overflow:
             overflow = await self.replay_overflow(admit)
@@ -333,6 +376,43 @@ class DeadLetterManager:
             report.failed += overflow.failed
             report.denied += overflow.denied
         return report
+
+    async def _expire_batch(self, now: datetime.datetime) -> bool:
+        """Replace expired dead letters with their final outcomes. Return whether another batch may follow."""
+        visitor = self._select(lambda stored: self._is_expired(stored, now), DEAD_LETTERS["max-length"])
+        async with self._sessions.open(DeadLetterQueue.WAITING) as session:
+            selected, complete = await session.scan(visitor)
+            remaining = await self._remove(session, selected, _EXPIRED)
+        return not complete and len(remaining) < len(selected)
+
+    async def _remove(
+        self, session: QueueSession, selected: Sequence[SelectedMessage], reason: str
+    ) -> Sequence[SelectedMessage]:
+        """Delete dead letters, after any final outcome. Return those whose outcome was rejected."""
+        remaining = []
+
+        async def remove(held: SelectedMessage) -> None:
+            if not self._awaits_outcome(stored := self._describe(held.message)):
+                return await session.delete(held)
+            try:
+                await session.replay(
+                    held, build_final_outcome(held.message, stored, reason, self._system.now())
+                )
+            except ReplayRejected:
+                remaining.append(held)
+
+        await session.target()  # It selects the queue for the outcomes.
+        for batch in _split_into_batches(selected):
+            await asyncio.gather(*map(remove, batch))
+        if remaining:
+            logger.warning("failed to publish %d final outcomes: %s", len(remaining), reason)
+        return remaining
+
+    def _awaits_outcome(self, stored: DeadLetterInfo) -> bool:
+        return self._policy.promises_replays and awaits_final_outcome(stored)
+
+    def _is_expired(self, stored: DeadLetterInfo, now: datetime.datetime) -> bool:
+        return stored.age_seconds(now) >= EXPIRY_SECONDS and self._awaits_outcome(stored)
 
     def _is_due(self, stored: DeadLetterInfo, now: datetime.datetime) -> bool:
         if stored.category != TRANSIENT or stored.is_overflow or stored.id in self._failed_ids:
@@ -355,8 +435,7 @@ class DeadLetterManager:
     async def _replay_concurrently(
         self, session: QueueSession, selected: Sequence[SelectedMessage], admit: Admit, report: ReplayReport
     ) -> None:
-        while selected and not report.stopped:
-            batch, selected = selected[:_CONCURRENT_REPLAYS], selected[_CONCURRENT_REPLAYS:]
+        for batch in takewhile(lambda _: not report.stopped, _split_into_batches(selected)):
             await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
 
     async def _replay(
@@ -390,12 +469,15 @@ class DeadLetterManager:
         self, session: QueueSession, selected: SelectedMessage, admit: Admit, report: ReplayReport
     ) -> None:
         stored = self._describe(selected.message)
-        ids = {"id": stored.id, "event_id": stored.attributes.get("id")}
+        event_id = stored.attributes.get("id")
+        ids = {"id": stored.id, "event_id": event_id and event_id[:MAX_NAME_LENGTH]}
         try:
-            event = to_replay_message(selected.message, stored)
-            admit(event)
-            check_replay(event)
-            await session.replay(selected, event)
+            is_large = stored.size_bytes > _CONCURRENT_BYTES
+            async with self._reserve_memory(MAX_SELECTED_BYTES) if is_large else nullcontext():
+                event = to_replay_message(selected.message, stored)
+                admit(event)
+                check_replay(event)
+                await session.replay(selected, event)
         except NotAllowed as error:
             report.denied.append({**ids, "error": str(error)})
         except (NotReplayable, ReplayRejected) as error:
@@ -433,9 +515,9 @@ class DeadLetterManager:
             nonlocal selected_count, size
             if selected_count >= count or (selected_count and size + len(message.body) > MAX_SELECTED_BYTES):
                 return Visit.STOP
-            if not predicate(self._describe(message)):
+            if not predicate(stored := self._describe(message)):
                 return Visit.PASS
-            selected_count, size = selected_count + 1, size + len(message.body)
+            selected_count, size = selected_count + 1, size + stored.memory_bytes
             return Visit.HOLD
 
         return visit
@@ -444,6 +526,14 @@ class DeadLetterManager:
         return describe(
             message, most_replays=self._policy.most_replays, has_consumer=self._policy.has_consumer
         )
+
+
+def _split_into_batches(selected: Sequence[SelectedMessage]) -> Iterator[Sequence[SelectedMessage]]:
+    while selected:
+        sizes = accumulate(len(held.message.body) for held in selected[:_CONCURRENT_REPLAYS])
+        count = max(1, sum(size <= _CONCURRENT_BYTES for size in sizes))
+        yield selected[:count]
+        selected = selected[count:]
 
 
 def _sort_key(stored: DeadLetterInfo) -> str:

@@ -16,10 +16,11 @@ from automation.dead_letters import causes
 from automation.dead_letters.model import to_stored_message
 from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, decode_error_data, describe
 from automation.events.amqp_message import AmqpMessage
+from automation.events.field_readers import header_attributes
 from automation.events.function_ids import is_function_id
-from automation.events.http_binding import is_structured
+from automation.events.http_binding import PREFIX, is_structured
 from automation.events.http_event import HttpEvent
-from automation.events.json_members import read_members
+from automation.events.json_members import find_members
 from automation.events.model import FunctionId, ResponseEvent
 from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper, mark_discarded
 from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
@@ -81,11 +82,45 @@ def build_undelivered_outcome(
     function: FunctionId, event: HttpEvent, message: str, now: datetime.datetime, *, is_discarded: bool
 ) -> ResponseEvent:
     """Return the final outcome of a held event that has never been delivered."""
-    context = _read_context(to_stored_message(event, retries=0, most_replays=1, now=now))
-    error = {"code": "SYSTEM_ERROR", "message": message, "retryable": False}
-    ids = InvocationIds.read(function, event.attributes)
-    outcome = build_failure(ids, error, now, will_replay=False, **context, **vars(function))
+    stored = to_stored_message(event, retries=0, most_replays=1, now=now)
+    outcome = _build_system_error(InvocationIds.read(function, event.attributes), stored, message, now)
     return _mark_discarded(outcome) if is_discarded else outcome
+
+
+def awaits_final_outcome(info: DeadLetterInfo) -> bool:
+    """Return whether a dead letter's outcome has promised a replay, if automatic replays are enabled."""
+    return info.category == TRANSIENT and not info.is_overflow and _find_receiver(info) is not None
+
+
+def build_final_outcome(
+    dead_letter: AmqpMessage, info: DeadLetterInfo, message: str, now: datetime.datetime
+) -> AmqpMessage:
+    """Return the outcome that takes the place of a promised replay. See `awaits_final_outcome`."""
+    function = _find_receiver(info)
+    assert function, "only an invocation awaits an outcome"
+    ids = InvocationIds.read(function, info.attributes)
+    return outcome_message(_build_system_error(ids, dead_letter, message, now), now)
+
+
+def outcome_message(event: ResponseEvent, now: datetime.datetime) -> AmqpMessage:
+    """Return the message for an event on a function's behalf. Knative's source reads only its headers."""
+    headers = {PREFIX + name: value for name, value in header_attributes(event.headers).items()}
+    content_type = headers["content-type"] = event.headers["content-type"]
+    return AmqpMessage(
+        routing_key=headers["ce-type"],
+        message_id=None,
+        content_type=content_type,
+        headers=headers,
+        body=event.body,
+        timestamp=now,
+    )
+
+
+def _build_system_error(
+    ids: InvocationIds, event: AmqpMessage, message: str, now: datetime.datetime
+) -> ResponseEvent:
+    error = {"code": "SYSTEM_ERROR", "message": message, "retryable": False}
+    return build_failure(ids, error, now, will_replay=False, **_read_context(event), **vars(ids.function))
 
 
 def _mark_discarded(outcome: ResponseEvent) -> ResponseEvent:
@@ -116,10 +151,10 @@ def _find_receiver(info: DeadLetterInfo) -> FunctionId | None:
 def _read_context(event: AmqpMessage) -> dict[str, str]:
     """Return the `contextId` in an event's data. Decoding all of the data could exhaust the memory."""
     with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError):
-        members = read_members(event.body)
+        members = find_members(event.body)
         if is_structured(event.content_type):
-            data = members.get("data") or base64.b64decode(json.loads(members["data_base64"]))
-            members = read_members(data)
-        if members["contextId"].startswith(b'"'):
-            return {"contextId": json.loads(members["contextId"])}
+            data = members.get("data") or base64.b64decode(json.loads(bytes(members["data_base64"])))
+            members = find_members(bytes(data))
+        if (text := members["contextId"])[:1] == b'"':
+            return {"contextId": json.loads(bytes(text))}
     return {}

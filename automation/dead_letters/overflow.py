@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from automation.dead_letters.views import DeadLetterInfo
+from automation.dead_letters.views import MAX_NAME_LENGTH, DeadLetterInfo
 from components.manifests.queue_limits import DEAD_LETTERS
 
 MIN_WINDOW: Final = 10
@@ -20,8 +20,8 @@ FIRST_WINDOW: Final = 500
 _MAX_WINDOW: Final = 4000
 RENEWAL_AGE: Final = datetime.timedelta(milliseconds=DEAD_LETTERS["message-ttl"] / 2)
 """Older overflow is replayed out of turn. If it returns, it is a new message with a new time to live."""
-HEADER_BYTES: Final = 2048
-"""Approximate memory for the headers of a selected message."""
+_MAX_RECEIVERS: Final = 4000
+"""Limits the memory of a pass. Replayed events leave the head of the queue, so the others follow later."""
 
 
 @dataclass
@@ -29,8 +29,8 @@ class _Receiver:
     """What one pass knows about the overflow of one receiver."""
 
     window: int = FIRST_WINDOW
-    replayed: set[tuple[str, str]] = field(default_factory=set)
-    """The source and ID of each event that the pass has replayed."""
+    replayed: set[int] = field(default_factory=set)
+    """A hash of the source and ID of each event that the pass has replayed."""
     selected_count: int = 0
     selected_bytes: int = 0
     returned_count: int = 0
@@ -43,17 +43,22 @@ class OverflowPass:
     def __init__(self, previous: "OverflowPass | None", max_bytes: int, now: datetime.datetime) -> None:
         self._previous: Mapping[str, _Receiver] = previous._receivers if previous else {}
         self._receivers: dict[str, _Receiver] = defaultdict(_Receiver)
-        self._free_bytes = max_bytes
+        self._max_bytes = self._free_bytes = max_bytes
         self._share_bytes = max_bytes // max(2, len(self._previous))
         self._now = now
 
     def select(self, stored: DeadLetterInfo) -> bool:
         """Return whether the pass may need a dead letter. No receiver gets more than its share of memory."""
-        key, size = receiver_key(stored), stored.size_bytes + HEADER_BYTES
+        key, size = receiver_key(stored), stored.memory_bytes
+        if key not in self._receivers and len(self._receivers) >= _MAX_RECEIVERS:
+            return False
         receiver, previous = self._receivers[key], self._previous.get(key, _Receiver())
         receiver.returned_count += _event_key(stored) in previous.replayed
         has_turn = receiver.selected_count < 2 * previous.window or self._expires_soon(stored)
-        if not has_turn or receiver.selected_bytes >= self._share_bytes or self._free_bytes <= 0:
+        has_room = (
+            receiver.selected_bytes < self._share_bytes and min(size, self._max_bytes) <= self._free_bytes
+        )
+        if not (has_turn and has_room):
             return False
         receiver.selected_count += 1
         receiver.selected_bytes += size
@@ -82,8 +87,8 @@ class OverflowPass:
 
 def receiver_key(stored: DeadLetterInfo) -> str:
     """Return the function. Events that still have to be routed share a receiver with their tenant's."""
-    return str(stored.function or stored.owner)
+    return str(stored.function or stored.owner)[:MAX_NAME_LENGTH]
 
 
-def _event_key(stored: DeadLetterInfo) -> tuple[str, str]:
-    return stored.attributes.get("source", ""), stored.attributes.get("id", "")
+def _event_key(stored: DeadLetterInfo) -> int:
+    return hash((stored.attributes.get("source"), stored.attributes.get("id")))

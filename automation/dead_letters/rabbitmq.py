@@ -20,6 +20,7 @@ seconds for 10,000. A separate index would be faster still, but could disagree w
 
 import asyncio
 import datetime
+import gc
 import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -40,6 +41,7 @@ from automation.dead_letters.rabbitmq_connections import (
     ReconnectingConnection,
     connect,
     open_channel,
+    open_query_channel,
 )
 from automation.dead_letters.stores import (
     DeadLetterQueue,
@@ -123,25 +125,22 @@ class RabbitmqDeadLetterStore:
 
     async def _message_count(self, name: str) -> int:
         async with self._translate_errors(), asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
-            queue = await self._connection.query(lambda channel: channel.get_queue(name, ensure=True))
-            return queue.declaration_result.message_count or 0
+            queue = await self._connection.query(lambda channel: channel.queue_declare(name, passive=True))
+            return queue.message_count or 0
 
     async def poison_depth(self) -> int:
         return await self._message_count(self._settings.poison_queue)
 
     async def backlog_depth(self, queue: str) -> int:
-        async with (
-            self._translate_errors(),
-            asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._connection.channel() as channel,
-        ):
-            return (await _inspect(channel, queue)).waiting
+        async with self._translate_errors(), asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
+            return (await self._connection.query(lambda channel: _inspect(channel, queue))).waiting
 
     async def check(self) -> None:
         """Check that RabbitMQ responds and has the exchange and the queue."""
         await self.depth()
         async with self._translate_errors(), asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
-            await self._connection.query(lambda channel: channel.get_exchange(self._settings.exchange))
+            exchange = self._settings.exchange
+            await self._connection.query(lambda channel: channel.exchange_declare(exchange, passive=True))
 
     async def close(self) -> None:
         await self._connection.disconnect()
@@ -161,10 +160,10 @@ class RabbitmqDeadLetterStore:
             raise DeadLetterStoreUnavailable("RabbitMQ request failed") from error
 
 
-async def _inspect(channel: AbstractChannel, name: str) -> ReplayTarget:
+async def _inspect(channel: aiormq.abc.AbstractChannel, name: str) -> ReplayTarget:
     """Return a queue's counts without a delivery. A missing queue has none, and closes the channel."""
     try:
-        result = (await channel.get_queue(name, ensure=True)).declaration_result
+        result = await channel.queue_declare(name, passive=True)
     except ChannelNotFoundEntity:
         return ReplayTarget(waiting=0, takers=0)
     return ReplayTarget(waiting=result.message_count or 0, takers=result.consumer_count or 0)
@@ -220,6 +219,9 @@ class RabbitmqSessions:
             ) from error
         finally:
             await connection.close()
+            # A closed connection is a reference cycle that holds messages. Python schedules its collections
+            # by the number of objects, not by their size, so several sessions' messages would pile up.
+            asyncio.get_running_loop().call_soon(gc.collect)
 
     async def _lock(self, connection: AbstractConnection) -> None:
         deadline = asyncio.get_running_loop().time() + LOCK_SECONDS
@@ -251,6 +253,7 @@ class RabbitmqSession:
         self._consume_channel: AbstractChannel | None = None
         self._consumer_tag = ""
         self._publish_channel: AbstractChannel | None = None
+        self._query_channel: aiormq.abc.AbstractChannel | None = None
         self._opening = asyncio.Lock()
         self._uses_internal_queue = False
         self._unacknowledged: set[int] = set()
@@ -272,13 +275,16 @@ class RabbitmqSession:
     async def target(self) -> ReplayTarget:
         """See QueueSession. The consumer of an earlier release has no internal queue."""
         if self._settings.internal_queue:
-            async with await open_channel(self._connection) as channel:
-                target = await _inspect(channel, self._settings.internal_queue)
+            target = await self._inspect_queue(self._settings.internal_queue)
             self._uses_internal_queue = target.takers > 0
             if self._uses_internal_queue:
                 return target
-        async with await open_channel(self._connection) as channel:
-            return await _inspect(channel, self._settings.target_queue)
+        return await self._inspect_queue(self._settings.target_queue)
+
+    async def _inspect_queue(self, queue: str) -> ReplayTarget:
+        if self._query_channel is None or self._query_channel.is_closed:
+            self._query_channel = await open_query_channel(self._connection)
+        return await _inspect(self._query_channel, queue)
 
     async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""

@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from urllib.parse import quote, urlsplit
 
 import aio_pika
+import aiormq.abc
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError
 
@@ -51,6 +52,16 @@ async def open_channel(
         raise ConnectionError("RabbitMQ closed the connection") from error
 
 
+async def open_query_channel(connection: AbstractConnection) -> aiormq.abc.AbstractChannel:
+    """Like `open_channel`, but without aio-pika's wrapper, which stays in memory until the connection ends.
+
+    RabbitMQ closes a channel that asks for a missing queue, so queries can need any number of channels.
+    """
+    if connection.transport is None or connection.transport.connection.is_closed:
+        raise ConnectionError("RabbitMQ closed the connection")
+    return await connection.transport.connection.channel(publisher_confirms=False)
+
+
 class ReconnectingConnection:
     """A connection that opens on first use and reopens after an error.
 
@@ -61,7 +72,7 @@ class ReconnectingConnection:
         self._server = server
         self._connection: AbstractConnection | None = None
         self._publish_channel: AbstractChannel | None = None
-        self._query_channel: AbstractChannel | None = None
+        self._query_channel: aiormq.abc.AbstractChannel | None = None
         self._query_lock = asyncio.Lock()
         self._connect_lock = asyncio.Lock()
 
@@ -77,11 +88,8 @@ class ReconnectingConnection:
             partial(self._publish, message, exchange, routing_key, mandatory=mandatory)
         )
 
-    async def query(self, request: Callable[[AbstractChannel], Awaitable[_Result]]) -> _Result:
-        """Send a request that changes nothing. Raises what `channel` raises.
-
-        Periodic requests share one channel, because aio-pika keeps memory for each until the connection ends.
-        """
+    async def query(self, request: Callable[[aiormq.abc.AbstractChannel], Awaitable[_Result]]) -> _Result:
+        """Send a request that changes nothing. Raises what `publish` raises."""
 
         async def send() -> _Result:
             async with self._query_lock:
@@ -94,12 +102,8 @@ class ReconnectingConnection:
 
         return await self._with_reconnect(send)
 
-    async def channel(self) -> AbstractChannel:
-        """Return a new channel. Raises one of AMQP_ERRORS, after which `disconnect` must be called."""
-        return await self._with_reconnect(self._open_channel)
-
-    async def _open_channel(self) -> AbstractChannel:
-        return await open_channel(await self.ensure_connected())
+    async def _open_channel(self) -> aiormq.abc.AbstractChannel:
+        return await open_query_channel(await self.ensure_connected())
 
     async def _with_reconnect(self, request: Callable[[], Awaitable[_Result]]) -> _Result:
         """Send a request. Retry it once on a new connection if the existing one was closed."""

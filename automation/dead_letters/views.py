@@ -8,6 +8,7 @@ import base64
 import datetime
 import hashlib
 import re
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -30,6 +31,7 @@ from automation.events.http_event import structured_attributes
 from automation.events.json_members import replace_members
 from automation.events.model import FunctionId
 from automation.events.refused_outcomes import RefusedOutcome, find_refusal
+from automation.events.size_limits import MAX_STORED_ATTRIBUTES_BYTES
 from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
 from components.manifests.function import START_EVENT, start_source
 
@@ -48,6 +50,8 @@ CAUSES: Final = tuple(WORDS)
 
 MAX_NAMED: Final = 6
 """Maximum number of subjects and of types listed for a cause. A queue may hold thousands."""
+MAX_NAME_LENGTH: Final = 256
+"""Senders choose attributes of up to 64 KiB, so summaries and counts keep only their start."""
 
 _REMOVED_ON_REPLAY: Final = FAILURE_ATTRIBUTES | {REJECTION_ATTRIBUTE}
 """Attributes that a replay removes.
@@ -58,6 +62,8 @@ _PERMANENT_REASONS: Final = frozenset((REJECTED, "validation_error"))
 _STOPPED_LOOP: Final = re.compile(r'"error": ?"([\w.-]+/[\w.-]+)[^"]* was not invoked: ', re.ASCII)
 _OUTCOME_PREFIX: Final = f"{TYPE_PREFIX}response."
 _MAX_BODY_BYTES: Final = 64 * 1024
+_MESSAGE_OVERHEAD_BYTES: Final = 1024
+_SHORTENED_LENGTH: Final = 1024
 _ROUTING_HEADERS: Final = ("CC", "BCC")
 """RabbitMQ would treat these as further routing keys."""
 _REJECTIONS_HEADER: Final = "replayed-rejections"
@@ -86,6 +92,8 @@ class DeadLetterInfo:
     """Routing key for a replay, which is the event type."""
     size_bytes: int
     """Size of the body."""
+    memory_bytes: int
+    """Approximate memory for the message and its attributes, which can be far larger than the body."""
     is_overflow: bool = False
     """Whether the event has not failed, but found its receiver's backlog full."""
 
@@ -100,12 +108,12 @@ class DeadLetterInfo:
     def owner(self) -> str:
         """The tenant whose credentials may access it. Empty unless its attributes name exactly one."""
         if function := self.function:
-            return str(function).partition("/")[0]
+            return str(function).partition("/")[0][:MAX_NAME_LENGTH]
         tenants, subject = {tenant_of(self.attributes)}, self.attributes.get("subject", "")
         if self.routing_key.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)) and subject.count("/") == 1:
             tenants.add(subject.partition("/")[0])
         tenants.discard("")
-        return tenants.pop() if len(tenants) == 1 else ""
+        return tenants.pop()[:MAX_NAME_LENGTH] if len(tenants) == 1 else ""
 
     @property
     def cause(self) -> str:
@@ -223,6 +231,7 @@ def describe(message: AmqpMessage, *, most_replays: int, has_consumer: bool = Fa
         category = (
             PERMANENT if reason in _PERMANENT_REASONS or _starts_other_tenant(attributes) else TRANSIENT
         )
+    strings = {*message.headers, *map(str, message.headers.values()), *attributes.values()}
     return DeadLetterInfo(
         id=_dead_letter_id(attributes, message),
         attributes=attributes,
@@ -232,6 +241,7 @@ def describe(message: AmqpMessage, *, most_replays: int, has_consumer: bool = Fa
         kept_at=message.timestamp,
         routing_key=attributes.get("type", ""),
         size_bytes=len(message.body),
+        memory_bytes=_MESSAGE_OVERHEAD_BYTES + len(message.body) + sum(map(sys.getsizeof, strings)),
         is_overflow=overflowed,
     )
 
@@ -318,9 +328,13 @@ def to_replay_message(message: AmqpMessage, info: DeadLetterInfo) -> AmqpMessage
 
 
 def _attributes(message: AmqpMessage) -> dict[str, str]:
-    if is_structured(message.content_type):
-        return structured_attributes(message.body)
-    return {name: str(value) for name, value in with_knative_binding(message).binary_attributes.items()}
+    if not is_structured(message.content_type):
+        return {name: str(value) for name, value in with_knative_binding(message).binary_attributes.items()}
+    attributes = structured_attributes(message.body)
+    if sum(map(len, attributes.values())) <= 2 * MAX_STORED_ATTRIBUTES_BYTES:
+        return attributes
+    # An AMQP publisher bypasses the size limits, and can fill a whole body with attributes.
+    return {name: value[:_SHORTENED_LENGTH] for name, value in attributes.items()}
 
 
 def _dead_letter_id(attributes: Mapping[str, str], message: AmqpMessage) -> str:

@@ -60,8 +60,11 @@ def create_app(settings: Settings) -> Starlette:
     metrics, http, shares = Metrics(), settings.http, DeadLetterShares(settings.defaults)
     metrics.registry.register(LostOutcomesCollector(shares.lost_outcomes.read))
     health = Health(lambda: _check_readiness(letters))
-    manager = DeadLetterManager(sessions, settings.rules, metrics)
-    scheduler = DeadLetterManager(background_sessions, settings.rules, metrics)
+    sink = DeadLetterSink(settings, letters, shares, metrics)
+    manager = DeadLetterManager(sessions, settings.rules, metrics, reserve_memory=sink.memory.reserve)
+    scheduler = DeadLetterManager(
+        background_sessions, settings.rules, metrics, reserve_memory=sink.memory.reserve
+    )
     counts = DeadLetterCounts(letters, background_sessions, settings.rules, shares, settings.max_length)
 
     async def scrape(request: Request) -> Response:
@@ -91,7 +94,7 @@ def create_app(settings: Settings) -> Starlette:
             await letters.close()
 
     endpoints = [
-        Endpoint("POST", "/", DeadLetterSink(settings, letters, shares, metrics).receive),
+        Endpoint("POST", "/", sink.receive),
         *health.endpoints(scrape),
         *rest.endpoints(manager, letters, counts),
     ]

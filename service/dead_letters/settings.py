@@ -30,9 +30,15 @@ def read(environ: Mapping[str, str]) -> Settings:
     environment = variables.values(Settings, "environment").get("environment", Settings.environment)
     has_folder = bool(variables.values(FolderSettings, "folder", required=()))
     has_consumer = bool(variables.values(RabbitmqSettings, "internal_queue"))
+    # The local Broker builds the outcomes of a folder's dead letters, and promises no replay.
+    promises_replays = not has_folder and bool(
+        variables.values(Settings, "replay_seconds").get("replay_seconds")
+    )
     settings = Settings(
         http=read_http(variables, environment, MAX_MESSAGE_BYTES),
-        rules=ReplayPolicy(**variables.values(ReplayPolicy), has_consumer=has_consumer),
+        rules=ReplayPolicy(
+            **variables.values(ReplayPolicy), has_consumer=has_consumer, promises_replays=promises_replays
+        ),
         folder=variables.group(FolderSettings) if has_folder else None,
         rabbitmq=None if has_folder else _read_rabbitmq(variables),
         **variables.values(Settings),

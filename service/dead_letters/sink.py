@@ -11,10 +11,9 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.consumer.messages import outcome_message
 from automation.dead_letters.causes import cause_of, reason_of_failure
 from automation.dead_letters.model import replay_count, to_stored_message
-from automation.dead_letters.outcomes import build_outcome
+from automation.dead_letters.outcomes import build_outcome, outcome_message
 from automation.dead_letters.rejections import extract_rejected_event
 from automation.dead_letters.shares import DeadLetterShares
 from automation.dead_letters.stores import DeadLetterQueueFull, DeadLetterStore, DeadLetterStoreUnavailable
@@ -48,7 +47,7 @@ class DeadLetterSink:
         self._letters = letters
         self._shares = shares
         self._metrics = metrics
-        self._memory = ByteBudget(settings.in_flight_bytes)
+        self.memory = ByteBudget(settings.in_flight_bytes)
         self._build_outcome = partial(build_outcome, most_replays=settings.rules.most_replays)
         self._reported = ExpiringCache[tuple[str, int], bool](_REDELIVERY_SECONDS)
         """The dead letters whose outcome was published while they waited for room."""
@@ -56,7 +55,7 @@ class DeadLetterSink:
     async def receive(self, request: Request) -> Response:
         """Return 202 once the event is stored or discarded. A body is treated as a reply event."""
         settings, http = self._settings, self._settings.http
-        async with self._memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
+        async with self.memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
             # Parsed in this process, because the container has no memory for a worker process.
             received = parse_http_event(request.headers.items(), body)
             letter = extract_rejected_event(received, request.headers.get("host", ""))

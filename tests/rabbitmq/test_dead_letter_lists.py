@@ -2,9 +2,14 @@
 
 import asyncio
 import base64
+import gc
 
 import aio_pika
+import aiormq
 
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore
+from service.dead_letters.settings import read
+from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.sinks import ids, list_dead_letters
 
 
@@ -99,3 +104,17 @@ def test_reports_queue_summary(start, taker):
         "complete": True,
         "target": {"waiting": 0, "takers": 1, "pressure": None},
     }
+
+
+async def test_reading_queue_depths_keeps_no_channels(variables):
+    def count_channels():
+        gc.collect()
+        return sum(type(each) in (aio_pika.Channel, aiormq.Channel) for each in gc.get_objects())
+
+    store, initial_count = RabbitmqDeadLetterStore(read(variables).rabbitmq), count_channels()
+    try:
+        for queue in ("missing", ARGS.events_queue) * 20:
+            assert await store.backlog_depth(queue) == 0
+        assert count_channels() - initial_count < 5
+    finally:
+        await store.close()
