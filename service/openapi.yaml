@@ -294,7 +294,8 @@ paths:
         - `count`: maximum number of dead letters. The default is 50 for a list, 10 for a replay and 1000 for a purge.
         - `place`: `waiting` (default) or `poison`.
 
-        To get the next page, pass `next` from the response as the `after` parameter. `complete: false` means that not all dead letters were examined;
+        To get the next page, pass `next` from the response as the `after` parameter. A page can be shorter than `count`.
+        `complete: false` means that not all dead letters were examined;
         repeat the request. `GET /api/dlq` returns the number of dead letters, their causes, and what is blocking replays.
       responses:
         <<: *event_of_plan_responses

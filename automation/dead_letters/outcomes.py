@@ -155,6 +155,6 @@ def _read_context(event: AmqpMessage) -> dict[str, str]:
         if is_structured(event.content_type):
             data = members.get("data") or base64.b64decode(json.loads(bytes(members["data_base64"])))
             members = find_members(bytes(data))
-        if (text := members["contextId"])[:1] == b'"':
-            return {"contextId": json.loads(bytes(text))}
+        if (text := bytes(members["contextId"])).startswith(b'"'):
+            return {"contextId": json.loads(text)}
     return {}
