@@ -57,7 +57,7 @@ _MAX_PAGE_BYTES: Final = 2 * 1024 * 1024
 _CONCURRENT_REPLAYS: Final = 50
 """How many replays wait for their confirmations at a time."""
 _CONCURRENT_BYTES: Final = 1024 * 1024
-"""Larger dead letters are replayed one by one, because the client makes several copies of each."""
+"""Maximum size of concurrent replays or outcomes, because publishing makes several copies of each."""
 EXPIRY_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000 - 12 * 3600
 """RabbitMQ drops an expired message silently, so one that awaits its final outcome is removed earlier.
 
@@ -402,7 +402,7 @@ class DeadLetterManager:
                 remaining.append(held)
 
         await session.target()  # It selects the queue for the outcomes.
-        for batch in _split_into_batches(selected):
+        for batch in self._split_into_batches(selected):
             await asyncio.gather(*map(remove, batch))
         if remaining:
             logger.warning("failed to publish %d final outcomes: %s", len(remaining), reason)
@@ -435,8 +435,16 @@ class DeadLetterManager:
     async def _replay_concurrently(
         self, session: QueueSession, selected: Sequence[SelectedMessage], admit: Admit, report: ReplayReport
     ) -> None:
-        for batch in takewhile(lambda _: not report.stopped, _split_into_batches(selected)):
+        for batch in takewhile(lambda _: not report.stopped, self._split_into_batches(selected)):
             await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
+
+    def _split_into_batches(self, selected: Sequence[SelectedMessage]) -> Iterator[Sequence[SelectedMessage]]:
+        sizes = [self._describe(held.message).memory_bytes for held in selected]
+        while selected:
+            totals = accumulate(sizes[:_CONCURRENT_REPLAYS])
+            count = max(1, sum(total <= _CONCURRENT_BYTES for total in totals))
+            yield selected[:count]
+            selected, sizes = selected[count:], sizes[count:]
 
     async def _replay(
         self,
@@ -526,14 +534,6 @@ class DeadLetterManager:
         return describe(
             message, most_replays=self._policy.most_replays, has_consumer=self._policy.has_consumer
         )
-
-
-def _split_into_batches(selected: Sequence[SelectedMessage]) -> Iterator[Sequence[SelectedMessage]]:
-    while selected:
-        sizes = accumulate(len(held.message.body) for held in selected[:_CONCURRENT_REPLAYS])
-        count = max(1, sum(size <= _CONCURRENT_BYTES for size in sizes))
-        yield selected[:count]
-        selected = selected[count:]
 
 
 def _sort_key(stored: DeadLetterInfo) -> str:

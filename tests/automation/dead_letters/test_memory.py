@@ -48,7 +48,7 @@ class GeneratedQueue:
         return stores.ReplayTarget(waiting=0, takers=1)
 
     async def replay(self, selected, message):
-        pass
+        await asyncio.sleep(0)  # Concurrent messages stay in memory until their confirmation.
 
     async def delete(self, selected):
         pass
@@ -169,3 +169,13 @@ async def test_large_replays_run_one_by_one_within_the_reserved_memory():
     await DeadLetterManager(queue, POLICY, Mock(), reserve_memory=reserve).replay_overflow()
 
     assert steps == ["reserve", "release"] * 3
+
+
+async def test_outcomes_of_long_event_ids_are_published_in_small_batches():
+    def build(number):
+        escaped_id = str(number).ljust(60_000, "\x01")  # JSON needs six bytes for each of these.
+        return stored(binary(id=escaped_id, type=START_EVENT, subject="pay", knativeerrorcode="500"))
+
+    manager = DeadLetterManager(GeneratedQueue(50, build), POLICY, Mock())
+    with limit_memory(40 * MIB):
+        await manager.purge(WAITING, Query(count=MAX_COUNT))
