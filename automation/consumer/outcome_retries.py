@@ -36,6 +36,7 @@ class _Isolation:
     balance: int = 0
     """Recent refusals minus successes. One refused outcome does not make a tenant refused."""
     outage_started_at: float | None = None
+    recovering_until: float = 0.0
 
 
 class OutcomeRetries:
@@ -71,12 +72,15 @@ class OutcomeRetries:
         if isolation.outage_started_at is None:
             isolation.outage_started_at = now
         first_waits = (now - isolation.outage_started_at) / (self._config.first_wait_seconds or 1)
-        return int(1 + first_waits).bit_length()
+        if (step := int(1 + first_waits).bit_length()) > 2:  # One random failure also looks like an outage.
+            isolation.recovering_until = now + _ISOLATION_SECONDS
+        return step
 
     def is_overflow_refused(self, tenant: str) -> bool:
-        """Return whether a tenant's share applies to its overflow. It never does during an outage."""
-        isolation = self._isolations.get(tenant)
-        return isolation is not None and isolation.outage_started_at is None and self._is_refused(tenant)
+        """Return whether a tenant's share applies to its overflow. The overflow of an outage is kept."""
+        isolation = self._isolations.get(tenant) or _Isolation()
+        is_recovering = self._system.monotonic() < isolation.recovering_until
+        return self._is_refused(tenant) and isolation.outage_started_at is None and not is_recovering
 
     def admit(self, tenant: str) -> bool:
         """Return whether to accept an event that can invoke a tenant's functions or, without one, anyone's.

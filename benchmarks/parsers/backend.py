@@ -5,9 +5,11 @@ import base64
 import contextlib
 import hmac
 import json
+import math
 import os
 import time
 import uuid
+from collections import Counter
 from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -47,6 +49,8 @@ class Block:
     """The error of each tenant that has had a failure."""
     discarded: set[str] = field(default_factory=set)
     """The tenants whose outcome says that the event was not kept."""
+    kept: Counter[str] = field(default_factory=Counter)
+    """How many failures of each tenant have left a dead letter."""
     refused: set[str] = field(default_factory=set)
     """The tenants whose outcome the backend has refused."""
 
@@ -64,7 +68,12 @@ class Backend:
         self.blocks: dict[str, Block] = {}
         self.delay_seconds = 0.0
         self.refused_tenants: Collection[str] = ()
+        self.secret = _SECRET
+        self.rate_limit = math.inf
+        """Further callbacks in the same second get 429."""
+        self.error_statuses = Counter[int]()
         self.peak_callbacks = self.duplicates = 0
+        self._second = self._callbacks_in_second = 0
         self._active_callbacks = 0
         self._port = port
         self._runner = web.ServerRunner(web.Server(self._receive, access_log=None))
@@ -110,14 +119,19 @@ class Backend:
     async def _receive(self, request: web.BaseRequest) -> web.Response:
         body, headers = await request.content.read(), request.headers
         content = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode() + body
-        digest = base64.b64encode(hmac.digest(_SECRET, content, "sha256")).decode()
+        digest = base64.b64encode(hmac.digest(self.secret, content, "sha256")).decode()
         if headers["webhook-signature"] != f"v1,{digest}":
-            return web.Response(status=401)
+            return self._reject(400)  # As in the examples of the signature's libraries.
+        if (second := int(time.monotonic())) != self._second:
+            self._second, self._callbacks_in_second = second, 0
+        self._callbacks_in_second += 1
+        if self._callbacks_in_second > self.rate_limit:
+            return self._reject(429)
         outcome = json.loads(body)
         block = self.blocks[outcome["event"]["id"]]
         if (tenant := outcome["tenant"]) in self.refused_tenants:
             block.refused.add(tenant)
-            return web.Response(status=500)
+            return self._reject(500)
         self._active_callbacks += 1
         self.peak_callbacks = max(self.peak_callbacks, self._active_callbacks)
         await asyncio.sleep(self.delay_seconds)
@@ -128,7 +142,12 @@ class Backend:
             block.discarded.add(tenant)
         if outcome["error"]:
             block.errors[tenant] = outcome["error"]
+            block.kept[tenant] += not outcome.get("eventDiscarded")
         return web.Response(status=204)
+
+    def _reject(self, status: int) -> web.Response:
+        self.error_statuses[status] += 1
+        return web.Response(status=status)
 
 
 @contextlib.asynccontextmanager

@@ -4,7 +4,9 @@ The queues are small, so that minutes stand for days. Slots, retries and delays 
 """
 
 import asyncio
+import time
 from collections import Counter
+from unittest.mock import patch
 
 import httpx
 
@@ -23,6 +25,8 @@ BACKLOG_BYTES = 50_000
 BLOCK_SECONDS = 0.3
 STALL_SECONDS = 50
 """The slow parser takes this long for the first block, so its backlog overflows. It never catches up."""
+FAILURE_SECONDS = 50
+"""A refused outcome would have used up its retries by then."""
 SERIAL = {"minReplicas": 1, "maxReplicas": 1, "containerConcurrency": 1}
 
 
@@ -49,6 +53,10 @@ class Stream:
     async def send(self, count, block_seconds=BLOCK_SECONDS):
         total = len(self.accepted) + count
         await self.send_until(lambda: len(self.accepted) == total, block_seconds)
+
+    async def send_during_outage(self):
+        rejections, ends_at = self.statuses[429], time.monotonic() + FAILURE_SECONDS
+        await self.send_until(lambda: self.statuses[429] > rejections and time.monotonic() > ends_at)
 
     async def count_missing(self):
         return Counter(tenant for block in self.accepted for tenant in block.missing - block.refused)
@@ -92,6 +100,12 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
         await backend.start()
         await stream.send(QUEUE_LENGTH)
 
+        for failure in ({"secret": b"the wrong key"}, {"rate_limit": 2}):
+            with patch.multiple(backend, **failure):
+                await stream.send_during_outage()
+            await stream.send(QUEUE_LENGTH // 3)
+        assert backend.error_statuses.keys() == {400, 429, 500}
+
         for role in (CONSUMER, CONTROL_PLANE, DEAD_LETTERS):
             await environment.kill(role)
             await environment.start(role)
@@ -119,6 +133,11 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
         "retried/parser",
         "refused/parser",
     }
-    assert len(letters) < QUEUE_LENGTH, Counter((one["cause"], one["subject"]) for one in letters)
+    # How far a tenant gets beyond its share depends on the age of the counts, and so on the load. This bound
+    # does not: a failure is reported before it is stored, and its outcome says if it was discarded instead.
+    stored = sum(block.kept["broken"] for block in stream.accepted)
+    assert (
+        sum(function_of(letter) == "broken/parser" for letter in letters) <= stored < len(stream.accepted) / 2
+    )
     assert {letter["refused_outcome"]["status"] for letter in letters if "refused_outcome" in letter} == {500}
     assert "DeadLetterShareExceeded" in [condition["reason"] for condition in conditions]

@@ -137,7 +137,7 @@ async def test_one_shared_event_a_minute_tests_the_receiver():
     one_refusal_among_successes=([503, 200, 200, 409], False),
     mostly_refused=([409, 409, 200], True),
     outage_after_refusals=([409, 409, 503], False),
-    refusals_after_an_outage=([503] * 30 + [409], True),
+    refusal_after_a_moment_without_successes=([503] * 30 + [409], True),
     repaired=([409] * 100 + [200] * 10, False),
 )
 async def test_share_applies_only_to_the_overflow_of_a_refused_tenant(statuses, is_refused):
@@ -147,3 +147,14 @@ async def test_share_applies_only_to_the_overflow_of_a_refused_tenant(statuses, 
         outcomes.record_success("acme") if status == 200 else outcomes.record_failure("acme", status)
 
     assert outcomes.is_overflow_refused("acme") == is_refused
+
+
+async def test_overflow_is_kept_for_a_minute_after_an_outage():
+    outcomes, is_refused = create_replica(OUTCOME_ROUTES, AsyncMock()).outcomes, []
+
+    for seconds, status in ((0, 409), (1, 503), (3, 503), (31, 409), (31, 409)):
+        await asyncio.sleep(seconds)
+        outcomes.record_failure("acme", status)
+        is_refused.append(outcomes.is_overflow_refused("acme"))
+
+    assert is_refused == [True, False, False, False, True]
