@@ -134,14 +134,14 @@ def amqp(folder, request, backend_url="", **replay_variables):
 
 
 @contextlib.contextmanager
-def triggers(folder, request, backend_url=""):
+def triggers(folder, request, backend_url="", **replay_variables):
     if not os.environ.get(PROGRAMS):
         pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost = running.enter_context(virtual_host(rabbit))
         variables = dead_letter_variables(rabbit, vhost, folder) | {"REPLAY_INTERVAL_SECONDS": "3600"}
-        sink = running.enter_context(contextlib.closing(Sink(variables)))
+        sink = running.enter_context(contextlib.closing(Sink(variables | replay_variables)))
         broker = running.enter_context(
             contextlib.closing(Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), folder))
         )
