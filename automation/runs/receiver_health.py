@@ -36,6 +36,8 @@ class Outage:
     """An outage of a receiver, with its latest error."""
 
     started_at: float
+    stalled_at: float
+    """When it began, or when the receiver last accepted an outcome in spite of it."""
     seconds: float = 0.0
     status: int | None = None
     error: str = ""
@@ -91,8 +93,12 @@ class ReceiverHealth:
                 self._rejection_reversed_at = now
         else:
             tenant.count_first_attempt(now, has_failed=False)
-        if self._outage.get(None) and not self._do_most_tenants_fail():
-            self._outage.clear()
+        if outage := self._outage.get(None):
+            if outage.status in REJECTION_STATUSES and now - outage.stalled_at >= _RETRY_SECONDS:
+                self._rejection_reversed_at = now  # A Trigger may have no retry left that could show it.
+            outage.stalled_at = now
+            if not self._do_most_tenants_fail():
+                self._outage.clear()
 
     def record_failure(
         self, name: str, outcome_key: int, status: int | None, message: str, *, is_reachable: bool
@@ -102,17 +108,19 @@ class ReceiverHealth:
         if not (failure := tenant.failures.get(outcome_key)):
             failure = _Failure(now)
             tenant.count_first_attempt(now, has_failed=True)
-            if tenant.failing_since is None:  # Until the next success, this may be the start of an outage.
-                tenant.failing_since, self._accepted_at = now, -math.inf
+            if tenant.failing_since is None:
+                tenant.failing_since = now
+                if self._do_most_tenants_fail() or not self._counts_tenants:
+                    self._accepted_at = -math.inf  # Until the next success, this may be a total outage.
         tenant.failures.put(outcome_key, failure).status = status
         if is_reachable and self._is_refusal(tenant, status, now):
             self._outage.clear()
             failure.first_refused_at = min(failure.first_refused_at, now)
             is_overdue = now - failure.first_refused_at >= _RETRY_SECONDS
             return OutcomeRefused(message, should_dead_letter=is_overdue or self._is_crowding(tenant))
-        outage = self._outage.put(None, self._outage.get(None) or Outage(now))
+        outage = self._outage.put(None, self._outage.get(None) or Outage(now, now))
         outage.seconds, outage.status, outage.error = now - outage.started_at, status, message
-        makes_way = self._should_make_way(tenant, now - failure.first_at, outage)
+        makes_way = self._should_make_way(tenant, failure, outage, now)
         outage.dead_letters += makes_way
         return CallbackFailed(message, should_dead_letter=makes_way)
 
@@ -139,14 +147,14 @@ class ReceiverHealth:
         counts = (len(each.failures) for each in self._tenants.values())
         return len(tenant.failures) > _SLOTS_PER_TENANT and sum(counts) > MAX_PARALLELISM // 2
 
-    def _should_make_way(self, tenant: _Tenant, failed_seconds: float, outage: Outage) -> bool:
+    def _should_make_way(self, tenant: _Tenant, failure: _Failure, outage: Outage, now: float) -> bool:
         """A burst of refused outcomes looks like an outage until the dispatcher gets past it."""
         if outage.status is None or outage.dead_letters >= _MAX_DEAD_LETTERS_IN_OUTAGE:
             return False
         if outage.status in _UNAVAILABLE_STATUSES:
-            return outage.seconds >= _RETRY_SECONDS and self._is_crowding(tenant)
-        is_overdue = failed_seconds >= _RETRY_SECONDS
-        return is_overdue or (outage.seconds >= _BRIEF_OUTAGE_SECONDS and self._is_crowding(tenant))
+            return now - outage.stalled_at >= _RETRY_SECONDS and self._is_crowding(tenant)
+        is_due = now - failure.first_at >= _RETRY_SECONDS or self._is_crowding(tenant)
+        return is_due and now - outage.stalled_at >= _BRIEF_OUTAGE_SECONDS
 
     def _find_tenant(self, name: str) -> _Tenant:
         tenant = self._tenants.get(name) or _Tenant(ExpiringCache(_RECENT_SECONDS, self._system))

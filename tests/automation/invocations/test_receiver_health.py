@@ -26,6 +26,7 @@ class Receiver:
 def test_failure_is_a_refusal_only_while_other_outcomes_are_accepted(status):
     receiver = Receiver()
     receiver.accept()
+    receiver.now += 1
     assert [receiver.refuses(key, status=status) for key in (1, 1)] == [False, False]
 
     receiver.accept()
