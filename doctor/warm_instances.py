@@ -10,9 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.containers import compute_resources
-from components.manifests.function import MIN_SCALE, SERVING, read_keep_warm_seconds
-from components.manifests.knative import QUEUE_PROXY
+from components.manifests.function import MIN_SCALE, SERVING, list_pod_containers, read_keep_warm_seconds
 from components.manifests.quota import QUOTA
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -90,14 +88,11 @@ def _check_resource(resource: str, available: int, functions: Sequence[_Function
 
 
 def _read_function(service: Manifest) -> _Function:
-    template = service["spec"]["template"]
-    annotations = template.get("metadata", {}).get("annotations", {})
+    annotations = service["spec"]["template"].get("metadata", {}).get("annotations", {})
     min_scale = int(annotations.get(MIN_SCALE, 0))
     return _Function(
         name=service["metadata"]["name"],
-        instance=_measure_pod(
-            [*template["spec"]["containers"], {"resources": compute_resources(QUEUE_PROXY)}]
-        ),
+        instance=_measure_pod(list_pod_containers(service)),
         min_scale=min_scale,
         max_scale=int(annotations.get("autoscaling.knative.dev/max-scale", min_scale)),
         is_warm=read_keep_warm_seconds(service) > 0 and not min_scale,

@@ -107,8 +107,8 @@ paths:
         - `revision_before`, `revision_after`, `rollout`: the latest revision, and how traffic shifts to it.
         - `configuration`: variables, scaling and schedules, `before` and `after`.
         - `rights_gained`, `rights_lost`: permissions from Roles, bindings, IAM roles, Secrets in variables, and connections.
-        - `demand`: the maximum resource requests of all the function's pods, including the maximum number of concurrent Jobs, as `cores`, `gib` and
-          `monthly_usd` (at AWS Fargate prices). GPUs are not counted.
+        - `demand`: the maximum resource requests of all the function's pods, including queue-proxy and the maximum number of concurrent Jobs, as
+          `cores`, `gib` and `monthly_usd` (at AWS Fargate prices). GPUs are not counted.
         - `changes`, `steps`: the number of changed objects, and each object with its `differences`. An image that has not been built yet is shown by
           its tag.
         - `upgrade_only`: true if the function's code and settings are unchanged and only the platform causes the steps.

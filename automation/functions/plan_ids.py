@@ -85,7 +85,7 @@ def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan
 
 
 def _permission_and_demand_changes(plan: Plan) -> list[Any]:
-    costs = [demand and (demand.cores, demand.gib) for demand in plan.instances]
+    costs = [demand and demand.without_proxy for demand in plan.instances]
     return [[list(map(str, side)) for side in plan.rights], costs if costs[0] != costs[1] else None]
 
 

@@ -4,7 +4,7 @@ A plan consists of the steps that the engine previews for the state after the ev
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
@@ -20,7 +20,7 @@ from automation.api_types.plans import (
 from automation.events.job_limits import JobLimits
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
-from components.manifests.function import read_keep_warm_seconds
+from components.manifests.function import list_pod_containers, read_keep_warm_seconds
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
 
@@ -34,6 +34,8 @@ class Demand:
     """The fraction that is requested without any traffic, because of the minimum scale."""
     warm: float = 0.0
     """The fraction that a warm instance requests after the last request. 0 if there is a minimum scale."""
+    without_proxy: tuple[float, float] = (0.0, 0.0)
+    """Cores and GiB without queue-proxy. Plan IDs cover these, so that they outlast a change of its keys."""
 
     def __add__(self, other: "Demand") -> "Demand":
         """Return the combined demand."""
@@ -57,17 +59,21 @@ def service_demand(manifest: Mapping[str, Any]) -> Demand | None:
     """Return the demand of a function's Knative Service, or None for any other object."""
     if not is_function(manifest):
         return None
-    template = manifest["spec"]["template"]
-    scale = template["metadata"]["annotations"]
+    scale = manifest["spec"]["template"]["metadata"]["annotations"]
     pods = int(scale["autoscaling.knative.dev/max-scale"])
-    requests = [container["resources"]["requests"] for container in template["spec"]["containers"]]
+    requests = [container["resources"]["requests"] for container in list_pod_containers(manifest)]
     min_pods = int(scale.get("autoscaling.knative.dev/min-scale", 0))
     return Demand(
-        pods * sum(parse_cpu(request["cpu"]) for request in requests),
-        pods * sum(parse_memory(request["memory"]) for request in requests) / 2**30,
+        *_sum_requests(requests, pods),
         min_pods / pods,
         1 / pods if read_keep_warm_seconds(manifest) and not min_pods else 0.0,
+        _sum_requests(requests[:-1], pods),
     )
+
+
+def _sum_requests(requests: Sequence[Mapping[str, str]], pods: int) -> tuple[float, float]:
+    cores = pods * sum(parse_cpu(request["cpu"]) for request in requests)
+    return cores, pods * sum(parse_memory(request["memory"]) for request in requests) / 2**30
 
 
 def job_demand(limits: JobLimits, concurrency: int) -> Demand:

@@ -17,7 +17,7 @@ from automation.functions.plan_permissions import ROLE_PERMISSION, SECRET_PERMIS
 from automation.functions.state import ABORTED_STATUSES, Deployment, FunctionState, Rollout
 from automation.functions.texts import abbreviate
 from components import naming
-from components.manifests.function import FunctionArgs, read_keep_warm_seconds
+from components.manifests.function import FunctionArgs, list_pod_containers, read_keep_warm_seconds
 from components.manifests.public_address import ANONYMOUS_ACCESS
 
 _MINUS: Final = "\N{MINUS SIGN}"
@@ -174,7 +174,11 @@ def _read_defaults(service: Mapping[str, Any], configuration: Configuration) -> 
         values["CPU limit"] = limit
     if configuration.keep_warm_seconds is None:
         values[SCALARS["keep_warm_seconds"].label] = read_keep_warm_seconds(service)
-    return values
+    proxy = list_pod_containers(service)[-1]["resources"]["requests"]
+    return values | {
+        "queue-proxy's CPU request": proxy["cpu"],
+        "queue-proxy's memory request": proxy["memory"],
+    }
 
 
 def _traffic_lines(before: FunctionState, after_build: FunctionState) -> Iterator[SummaryLine]:

@@ -351,6 +351,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **scalars,
         **resource_args(configuration, settings.functions.cpu_limit),
         helper_millicores=settings.functions.helper_millicores,
+        queue_proxy=settings.functions.queue_proxy,
         tmp_volume=settings.functions.tmp_volume,
         tmp_mib=settings.functions.tmp_mib,
         safe_to_evict=settings.functions.safe_to_evict,

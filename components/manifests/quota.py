@@ -45,7 +45,12 @@ seconds, and a quota that is older than that discovery may wait five minutes for
 
 
 def enlarge_capacity(
-    capacity: Capacity, *, pods: int | None, warm_pods: int, millicores: int | None
+    capacity: Capacity,
+    *,
+    pods: int | None,
+    warm_pods: int,
+    millicores: int | None,
+    proxy: Compute | None = None,
 ) -> Capacity:
     """Return default capacity with room for warm instances, and for a higher default CPU limit.
 
@@ -61,7 +66,7 @@ def enlarge_capacity(
         cpu_limits=millicores or round(parse_millicores(cpu_limit)),
         memory_limits=int(memory_limit.removesuffix("Mi")),
     )
-    warm = (container + QUEUE_PROXY).times(warm_pods)
+    warm = (container + (proxy or QUEUE_PROXY)).times(warm_pods)
     all_pods = capacity.pods + warm_pods if pods is None else pods
     limits_cores = math.ceil(all_pods * (container.cpu_limits + _PROXY_SHARE) / 1000)
     return replace(

@@ -1,12 +1,14 @@
 """Defaults for functions: rollouts, architecture, and allowed image sources."""
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.manifests import function_defaults
+from components.manifests.containers import Compute
 from components.manifests.function_connections import Connection
 from components.manifests.invocation_history import HistorySettings, parse_masks
+from components.manifests.knative import QUEUE_PROXY
 from components.manifests.network_policies import EVERYWHERE, INTERNET
 from components.settings import function_connections, function_roles, values
 from components.settings.fields import SECRET, Group, setting
@@ -67,6 +69,11 @@ def _networks(value: str) -> tuple[str, ...]:
         ) from error
 
 
+def _up_to_proxy_limit(limit: int, unit: str) -> values.within:
+    allowed = f"an integer from 1 to {limit}, queue-proxy's limit in {unit}"
+    return values.within(1, limit, f"{allowed}; set a number in that range, or remove the key")
+
+
 @dataclass(frozen=True, kw_only=True)
 class FunctionSettings(Group):
     """Environment-level defaults for fields that a function's specification omits.
@@ -95,6 +102,26 @@ class FunctionSettings(Group):
     builds. Requests do not change. The default of `quotaLimitsCores` is adjusted to match.
 
     Default: `500`.
+    """
+    queue_proxy_requests_millicores: int | None = setting(
+        _up_to_proxy_limit(QUEUE_PROXY.cpu_limits, "millicores"),
+        None,
+        variable="FUNCTION_QUEUE_PROXY_REQUESTS_MILLICORES",
+    )
+    """CPU request in millicores of Knative's queue-proxy, which runs in every instance.
+
+    A change applies to a function at its next deployment or restart.
+
+    Default: `25`.
+    """
+    queue_proxy_requests_mib: int | None = setting(
+        _up_to_proxy_limit(QUEUE_PROXY.memory_limits, "MiB"),
+        None,
+        variable="FUNCTION_QUEUE_PROXY_REQUESTS_MIB",
+    )
+    """Memory request in MiB of queue-proxy. A change applies to a function at its next deployment or restart.
+
+    Default: `64`.
     """
     keep_warm_seconds: int = setting(
         values.within(0, function_defaults.MAX_KEEP_WARM_SECONDS), 0, variable="FUNCTION_KEEP_WARM_SECONDS"
@@ -316,6 +343,13 @@ class FunctionSettings(Group):
         if self.limits_millicores is None:
             return function_defaults.LIMITS[0]
         return str(canonical(f"{self.limits_millicores}m"))
+
+    @property
+    def queue_proxy(self) -> Compute | None:
+        """Resources of queue-proxy, or None without its keys, so that existing revisions stay as they are."""
+        cpu, memory = self.queue_proxy_requests_millicores, self.queue_proxy_requests_mib
+        requests = {name: size for name, size in (("cpu_requests", cpu), ("memory_requests", memory)) if size}
+        return replace(QUEUE_PROXY, **requests) if requests else None
 
     @property
     def helper_millicores(self) -> int:

@@ -58,6 +58,7 @@ class QuotaSettings(Group):
                 pods=self.pods,
                 warm_pods=warm_pods if functions.keep_warm_seconds else 0,
                 millicores=functions.limits_millicores,
+                proxy=functions.queue_proxy,
             )
         overrides = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
         return dataclasses.replace(row, helper_millicores=functions.helper_millicores, **overrides)

@@ -85,6 +85,8 @@ TABLE = {
     "functionOwnershipCheck": (False, "true"),
     "functionLoopDetection": (False, "true"),
     "functionPublicInstances": ("", "20,acme=200"),
+    "functionQueueProxyRequestsMib": (None, "24"),
+    "functionQueueProxyRequestsMillicores": (None, "5"),
     "functionRolloutFailurePercent": (None, "5"),
     "functionRolloutMinCalls": (None, "50"),
     "functionRolloutPauseSeconds": (None, "60"),

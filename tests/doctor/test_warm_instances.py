@@ -6,6 +6,7 @@ import pytest
 
 from components.manifests import quota
 from components.manifests.function import knative_service
+from components.manifests.knative import QUEUE_PROXY
 from doctor import warm_instances
 from tests.components.examples import FUNCTION as ARGS
 from tests.components.pulumi_mocks import parse
@@ -70,3 +71,12 @@ def test_quota_that_is_too_small_anyway_is_not_blamed_on_warm_instances():
 @pytest.mark.parametrize("fields", [{"keep_warm_seconds": 0}, {"min_scale": 1}])
 def test_nothing_is_reported_without_warm_instances(fields):
     assert check({"pods": "3"}, make_services(5, **fields)) == ""
+
+
+def test_each_function_counts_with_its_own_queue_proxy():
+    proxy = replace(QUEUE_PROXY, cpu_requests=5)
+    small, old = make_services(5, queue_proxy=proxy), make_services(1)
+
+    assert check({"requests.cpu": "1470m"}, small).startswith("ok: ")
+    assert "quotaRequestsCores" in check({"requests.cpu": "1469m"}, small)
+    assert "quotaRequestsCores" in check({"requests.cpu": "1470m"}, [*old, *small[1:]])

@@ -27,7 +27,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     assert (await kn("plan first --expect-no-changes", Exit.CHANGES)).out.splitlines() == [
         "traffic  revision 2 receives all traffic in place of revision 1",
         "code     1 file, +1 \N{MINUS SIGN}1: handler.py",
-        "cost     at most $33.67 per month, unchanged",
+        "cost     at most $43.12 per month, unchanged",
     ]
     stderr = (await kn("deploy first --env MODE=fast --canary 50 --reason 'ticket 42'")).err
     assert (

@@ -9,7 +9,7 @@ from components.settings.functions import FunctionSettings
 from tests.service.test_stages import HOUR, arguments_of, deploy, deploy_all, make_world  # noqa: F401
 
 NEW_STACK = FunctionSettings(keep_warm_seconds=300, limits_millicores=1000)
-WARM_COST = "up to $3.37 per month for a warm instance, if requests keep it running continuously"
+WARM_COST = "up to $4.31 per month for a warm instance, if requests keep it running continuously"
 
 
 @pytest.fixture

@@ -68,7 +68,7 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"rights": "widened", "steps": ["delete"]', plan(step(after=BOUND)), False),
     ('"cores_above": 1', plan(step("create", after=service(5, "250m"))), True),
     ('"gib_above": 1', plan(step("create", after=service(containers=2))), True),
-    ('"cores_above": 1.25', plan(step("create", after=service(5, "250m"))), False),
+    ('"cores_above": 1.25', plan(step("create", after=service(5, "225m"))), False),
     ('"cores_above": 1', updating(service(9), service(9)), False),
     ('"cores_above": 1', plan(step("delete", before=service(9))), False),
     ('"cores_above": 1', plan(step(after=BOUND)), False),
@@ -95,7 +95,7 @@ def test_rule_matches_when_all_conditions_hold(when, planned, trips):
 
 def test_demand_covers_all_containers_at_max_scale():
     demand = plan_model.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
-    assert (demand.cores, demand.gib, demand.always) == (2, 4, 0.25)
+    assert (demand.cores, demand.gib, demand.always) == (2.1, 4.25, 0.25)
     assert demand.as_json()["monthly_usd"] == round(demand.monthly_usd, 2) > 0
     assert plan_model.service_demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
 
@@ -232,15 +232,15 @@ def reading(secret):
     return service(env=[{"name": "KEY", "valueFrom": reference}, {"name": "MODE", "value": "fast"}])
 
 
-SAME, READ = "at most $32.85 per month, unchanged", "permission to read key token of Secret {}".format
+SAME, READ = "at most $33.79 per month, unchanged", "permission to read key token of Secret {}".format
 
 
 @cases(
     (reading("old"), reading("new"), [f"gains {READ('new')}!", f"loses {READ('old')}", SAME]),
     (service(), service(reaches=["orders-db"]), ["gains permission to reach orders-db!", SAME]),
-    (service(), service(cpu="2"), ["at most $62.42 per month, $29.57 more than now!"]),
-    (service(), service(least=1), ["at least $32.85 per month, $32.85 more than now!", SAME]),
-    (service(least=1), service(), ["at least $0.00 per month, $32.85 less than now", SAME]),
+    (service(), service(cpu="2"), ["at most $63.36 per month, $29.57 more than now!"]),
+    (service(), service(least=1), ["at least $33.79 per month, $33.79 more than now!", SAME]),
+    (service(least=1), service(), ["at least $0.00 per month, $33.79 less than now", SAME]),
 )
 def test_increased_permissions_and_cost_are_flagged(before, after, lines):
     assert [line.partition(": ")[2] for line in summary_lines(planned=updating(before, after))] == lines

@@ -19,7 +19,7 @@ ALL = GateSettings(rules='[{"name": "all", "when": {"kinds": ["Job", "Service"]}
 
 @pytest.fixture
 def world(make_world):
-    """A function of ten instances with newer code, and a gate for what costs more than thirty would."""
+    """A function of ten instances with newer code, and a gate for what costs more than 23 would."""
     world = make_world(gates=EXPENSIVE)
     world.roll_out()
     world.ready()
@@ -41,7 +41,7 @@ def started(world):
     """The build of a costly deployment that was held before it began, and approved."""
     pending_approval = world.do(event := scale(world))
     assert pending_approval.fields["gates"] == ["expensive"]
-    assert pending_approval.fields["demand"]["after"]["monthly_usd"] == 168.36
+    assert pending_approval.fields["demand"]["after"]["monthly_usd"] == 215.58
     assert world.latest_build().status == "succeeded"
     return world.do(approving(event, pending_approval))
 

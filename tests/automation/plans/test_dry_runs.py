@@ -46,7 +46,7 @@ def test_plan_has_reasons_diffs_and_cost(world):
     done = world.roll_out()
     deletion = plan_of(world, world.delete())
     assert (deletion.fields["changes"], sorted(steps(deletion))) == ({"delete": 5}, KINDS)
-    ten_pods = {"cores": 1.0, "gib": 1.25, "monthly_usd": 33.67}
+    ten_pods = {"cores": 1.25, "gib": 1.875, "monthly_usd": 43.12}
     assert deletion.fields["demand"] == {"before": ten_pods, "after": None}
     world.put(NEWER)
     build = steps(plan_of(world, world.build_start()))

@@ -120,7 +120,9 @@ SECTIONS = (
         "function(KeepWarm|Limits|SafeToEvict|Tmp)",
         "See [Reduce cold starts](../operations/cold-starts.md) for their cost and their limits.",
     ),
-    Section("Functions", "function(Architecture|Image|Durable|Loop|Own|Connections|Https|Roles|Shared)"),
+    Section(
+        "Functions", "function(Architecture|Image|Queue|Durable|Loop|Own|Connections|Https|Roles|Shared)"
+    ),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
     Section("Invocation history and function logs", "function(Calls|Loki)"),

@@ -101,13 +101,13 @@ async def test_shows_and_rejects_pending_plan(ann, world):
     assert_shows(
         await ann.get("/console/plans"),
         "globex/ reports Someone wants to delete it , 31 January ",
-        "deletes: the function (revision 1); cost: up to $33.67 per month less",
+        "deletes: the function (revision 1); cost: up to $43.12 per month less",
     )
     assert_shows(
         await ann.get(address),
         "required by gate no-deleting Deletes: the function (revision 1). Planned changes",
         "delete Service knative-lambda-local/lambda-globex-reports",
-        "33.67",
+        "43.12",
         f"kn-lambda approve {world.plan_id}",
         f"kn-lambda reject {world.plan_id}",
     )
