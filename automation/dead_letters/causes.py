@@ -84,6 +84,12 @@ MAX_ERROR_DATA_BYTES: Final = 768
 _STATUS: Final = re.compile(r"-?[0-9]{1,9}")
 _ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
 """Quotes inside JSON strings are escaped, so no sender-controlled string can match."""
+_CONNECT_ERROR: Final = re.compile(r"cannot connect to \S+:\d+: \w+\(")
+_RESPONSE_ERROR: Final = re.compile(
+    r"no response within \S+ seconds|the connection was closed before the response ended"
+    r"|invalid response(?=: )|the response's headers are larger than \d+ bytes"
+)
+"""The reasons that `HttpClient` gives for a missing response. Their details may name internal addresses."""
 
 
 def is_retryable_status(status: int) -> bool:
@@ -168,6 +174,14 @@ def _find_cause(response: bytes) -> str:
         return REFUSED if refusal.status else DEPENDENCY
     match = _ERROR.search(response)
     return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""
+
+
+def describe_failure(status: str, response: str) -> str:
+    """Like `describe_status`, for a dead letter, which also has status 500 if no server has responded."""
+    if status == "500" and _CONNECT_ERROR.match(response):
+        return "the last attempt failed: cannot connect to the function"
+    reason = _RESPONSE_ERROR.match(response) if status == "500" else None
+    return f"the last attempt failed: {reason[0]}" if reason else describe_status(status)
 
 
 def describe_status(status: int | str) -> str:

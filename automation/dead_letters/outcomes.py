@@ -59,7 +59,7 @@ def build_outcome(
         return None
     status = info.attributes.get("knativeerrorcode", "unknown")
     match = _MESSAGE.search(response)
-    detail = response if info.is_overflow else causes.describe_status(status)
+    detail = response if info.is_overflow else causes.describe_failure(status, response)
     message = json.loads(f'"{match[1]}"') if match else detail
     error = {
         "code": "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(info.cause, "SYSTEM_ERROR"),

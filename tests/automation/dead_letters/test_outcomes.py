@@ -63,6 +63,26 @@ def test_scheduler_gets_only_the_outcome_that_no_replay_follows(failure, will_re
     assert (outcome["willReplay"], outcome.get("contextId")) == (will_replay, None if will_replay else "c")
 
 
+@cases(
+    (b"cannot connect to builder.ns.svc:80: TimeoutError()", "cannot connect to the function"),
+    (b"cannot connect to f:80: OSError(113, \"failed ('10.0.0.7', 80)\")", "cannot connect to the function"),
+    (b"no response within 330 seconds", "no response within 330 seconds"),
+    (
+        b"the connection was closed before the response ended: [Errno 104] reset by 10.0.0.7",
+        "the connection was closed before the response ended",
+    ),
+    (b"invalid response: Expected HTTP/", "invalid response"),
+)
+def test_outcome_names_a_failed_connection_without_its_address(stored_reason, reason):
+    message = f"the last attempt failed: {reason}"
+    assert report(0, stored_reason)["error"] == report(500, b"")["error"] | {"message": message}
+
+
+@cases((500, b""), (500, b"cannot connect to the database"), (503, b"no response within 5 seconds"))
+def test_outcome_names_a_status_that_a_server_has_sent(status, body):
+    assert report(status, body)["error"]["message"] == f"the last attempt failed with status {status}"
+
+
 def test_dead_letters_without_an_unreported_invocation_have_no_outcome():
     assert report(422) is None, "the function has reported it"
     assert report(429, OVERFLOW_RESPONSE, retries=0) is None, "overflow has not failed"
