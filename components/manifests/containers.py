@@ -118,9 +118,11 @@ def dns_config() -> Manifest:
     """Return the resolver options of the pods that accept and deliver events.
 
     By default, a lost DNS packet costs 5 seconds, and two exceed a connection's timeout. These options retry
-    sooner, and give a slow server the same 10 seconds in total.
+    sooner, and give a slow server the same 10 seconds in total. A Service's full name has four dots, so the
+    default `ndots` of 5 would try it with every search domain first.
     """
-    return {"options": [{"name": "timeout", "value": "2"}, {"name": "attempts", "value": "5"}]}
+    options = {"timeout": "2", "attempts": "5", "ndots": "4"}
+    return {"options": [{"name": name, "value": value} for name, value in options.items()]}
 
 
 def parse_millicores(quantity: str | float) -> float:

@@ -182,6 +182,7 @@ def test_lost_dns_packets_do_not_exceed_connection_timeout(program):
     values = {option["name"]: int(option["value"]) for option in options}
     assert 2 * values["timeout"] < CONNECT_SECONDS
     assert values["timeout"] * values["attempts"] == 10, "as long as the resolver's default"
+    assert values["ndots"] == "function.namespace.svc.cluster.local".count("."), "skips the search domains"
 
 
 def test_sink_variables_match_its_settings():
