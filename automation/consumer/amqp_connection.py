@@ -21,6 +21,7 @@ from automation.dead_letters import rabbitmq_connections
 from automation.dead_letters.rabbitmq_connections import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS
 from automation.events.amqp_message import AmqpMessage
 from components.manifests.amqp_variables import Server
+from kn_common.dns import connect_to_host
 
 OnMessage = Callable[[int, AmqpMessage], None]
 """Receives a delivery tag and its message."""
@@ -98,12 +99,13 @@ class AmqpConnection(asyncio.Protocol):
     async def open(cls, server: Server) -> "AmqpConnection":
         """Return a new connection with publisher confirms. Raises OSError."""
         url = urlsplit(server.url)
+        connection: AmqpConnection
         async with asyncio.timeout(CONNECT_SECONDS):
-            _, connection = await asyncio.get_running_loop().create_connection(
-                cls,
+            _, connection = await connect_to_host(
+                partial(asyncio.get_running_loop().create_connection, cls),
                 url.hostname or "",
                 url.port or _PORTS[url.scheme],
-                ssl=rabbitmq_connections.ssl_context(server),
+                rabbitmq_connections.ssl_context(server),
             )
             try:
                 await connection._log_in(

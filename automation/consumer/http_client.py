@@ -18,6 +18,7 @@ import httptools
 
 from automation.concurrency.threads import FairSemaphore
 from automation.events.size_limits import MAX_HEADER_BYTES, MAX_MESSAGE_BYTES
+from kn_common.dns import connect_to_host
 
 MAX_HEAD_BYTES: Final = MAX_HEADER_BYTES
 MAX_BODY_BYTES: Final = MAX_MESSAGE_BYTES
@@ -40,7 +41,10 @@ logger = logging.getLogger(__name__)
 
 
 class HttpResponse(NamedTuple):
-    """A subscriber's response. Status 0 means no response, and `body` then has the reason."""
+    """A subscriber's response. Status 0 means no response, and `body` then has the reason.
+
+    Dead letters store that reason, and `causes.describe_failure` recognizes it by its text.
+    """
 
     status: int
     headers: Mapping[str, str]
@@ -232,13 +236,13 @@ class HttpClient:
             self._close_idle(0)
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
+        connect = functools.partial(
+            asyncio.get_running_loop().create_connection, lambda: _Connection(self._memory)
+        )
+        tls = _tls_context() if origin.is_secure else None
+        connection: _Connection
         async with asyncio.timeout(min(seconds, _DEAD_PEER_SECONDS)):
-            _, connection = await asyncio.get_running_loop().create_connection(
-                functools.partial(_Connection, self._memory),
-                origin.host,
-                origin.port,
-                ssl=_tls_context() if origin.is_secure else None,
-            )
+            _, connection = await connect_to_host(connect, origin.host, origin.port, tls)
         return connection
 
     def _take_idle(self, origin: _Origin) -> _Connection | None:

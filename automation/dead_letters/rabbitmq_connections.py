@@ -5,15 +5,17 @@ import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import quote, urlsplit
 
 import aio_pika
 import aiormq.abc
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError
+from yarl import URL
 
 from components.manifests.amqp_variables import Server
+from kn_common.dns import connect_to_host
 from kn_common.tls import create_client_context
 
 _Result = TypeVar("_Result")
@@ -29,14 +31,26 @@ AMQP_ERRORS: Final = (AMQPError, ChannelInvalidStateError, OSError, TimeoutError
 """Errors that the client raises when RabbitMQ or the connection fails."""
 
 
+class _TransportFactory(aiormq.TransportFactory):
+    """Replaces aiormq's own, which leaves the DNS lookup to the event loop."""
+
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        self._tls = tls
+
+    async def create(self, url: URL, **_: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        return await connect_to_host(asyncio.open_connection, url.host or "", url.port or 0, self._tls)
+
+
 async def connect(server: Server) -> AbstractConnection:
     """Return a new connection. Raises one of AMQP_ERRORS.
 
     Credentials and certificates are read each time, because they may be rotated.
     """
-    return await aio_pika.connect(
-        _connection_url(server), timeout=CONNECT_SECONDS, ssl_context=ssl_context(server)
-    )
+    connection = aio_pika.Connection(URL(_connection_url(server)))
+    # `aio_pika.connect` does not pass this argument on to aiormq.
+    connection.kwargs["transport_factory"] = _TransportFactory(ssl_context(server))
+    await connection.connect(CONNECT_SECONDS)
+    return connection
 
 
 async def open_channel(
