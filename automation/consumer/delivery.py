@@ -180,8 +180,9 @@ class Deliveries:
         if tenant is not None and (step := self._replica.outcomes.record_failure(tenant, response.status)):
             if self._replica.system.time() - progress.started_at > MAX_OUTAGE_SECONDS:
                 return None
-            # The last retry remains, because a failure at the end of an outage can look like a refusal.
-            used = count if count < self._config.retries else max(1, count - 1)
+            # A brief outage leaves the last retry for a recovering receiver. A long one restores the others.
+            retries = self._config.retries
+            used = 1 if step > retries else max(1, count if count < retries else count - 1)
             return _Retry(used, step, holds_slot=Subscriber(slot).is_isolated)
         if is_retryable_status(response.status) and count <= self._max_retries(target, response):
             return _Retry(count, count, holds_slot=tenant is None)

@@ -269,7 +269,7 @@ def test_unchanged_stack_of_0_4_gets_only_corrections(project, tmp_path, keys, c
         ({"awsEksCluster": CLUSTER}, {}),
         (
             {"stores": "cluster", "operators": "all", "eventingDelivery": "amqp"},
-            {"platform-consumer-deployment": "update"},
+            {"platform-consumer-deployment": "update", "platform-observability-rules": "update"},
         ),
     ],
     ids=["eks", "in-cluster"],

@@ -86,8 +86,9 @@ async def test_outcome_becomes_a_dead_letter_after_a_day():
     stream.dead_letter.assert_awaited_once()
 
 
-async def test_outage_leaves_a_retry_for_a_receiver_that_is_recovering():
-    statuses = iter([*[503] * 10, 409, 200])
+@cases(brief=(5, 1), long=(10, 4))
+async def test_outage_leaves_retries_for_a_receiver_that_is_recovering(failures, refusals):
+    statuses = iter([*[503] * failures, *[409] * refusals, 200])
 
     stream = await Stream(lambda tenant, seconds: next(statuses)).run([("a", 0)])
 
