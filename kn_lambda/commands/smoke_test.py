@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
 from automation.functions.conditions import Level, Reason
-from automation.functions.isolation_status import ENFORCED, OFF
+from automation.functions.isolation_status import ENFORCED, OFF, UNKNOWN
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import SYNC_INVOKE_TYPE, build_event, function_path
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
@@ -40,6 +40,8 @@ def handler(event):
 
 _PERMISSIONS: Final = ("read", "deploy")
 _POLL_SECONDS: Final = 0.5
+_FIRST_POLICY_CHECK_SECONDS: Final = 35.0
+"""A control plane that `env up` has just started needs up to this long to report on NetworkPolicies."""
 
 
 class NotVerified(CommandError):
@@ -141,8 +143,14 @@ class SmokeTest:
 
     def check_isolation(self) -> str:
         """Verify that the cluster enforces tenant isolation. Return "" if the stack has none."""
-        status = environment_status(self._service)
-        isolation = status.get("tenant_isolation") if status else None
+        is_local = self._service.get("/whoami").get("environment") == "local"  # It has no such check.
+        deadline = time.monotonic() + (0 if is_local else _FIRST_POLICY_CHECK_SECONDS)
+        while True:
+            status = environment_status(self._service)
+            isolation = status.get("tenant_isolation") if status else None
+            if isolation != UNKNOWN or time.monotonic() >= deadline:
+                break
+            time.sleep(_POLL_SECONDS)
         if isolation == OFF:
             return ""
         if isolation == ENFORCED:

@@ -1,15 +1,17 @@
 """`/status` and `kn-lambda env test` report whether the cluster enforces tenant isolation."""
 
+import time
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from automation.background.network_policy_check import POLICIES
 from components.settings.tenants import TenantSettings
-from kn_lambda.commands.smoke_test import SmokeTest
+from kn_lambda.commands.smoke_test import NotVerified, SmokeTest
 from kn_lambda.errors import Exit
 from service.app import create_app
-from tests.automation.tables import cases
+from tests.automation.tables import cases, expect_error
 from tests.kn_lambda.cli_helpers import containing
 from tests.service.clients import settings_of_app
 from tests.service.rest_harness import bearer, client_of
@@ -34,6 +36,7 @@ def start(make):
     return start
 
 
+@pytest.mark.virtual_clock
 @cases(
     enforced=("enforced", {}, "enforced", Exit.DONE, "ok    network"),
     ignored=("ignored", {}, "ignored", Exit.FAILED, "fail  network…enableNetworkPolicy…Auto Mode"),
@@ -61,3 +64,21 @@ async def test_tenant_does_not_learn_that_it_is_not_isolated(start):
 
     assert status["tenant_isolation"] is None
     assert "Isolation" not in str(status["conditions"])
+
+
+@pytest.mark.virtual_clock
+@cases(first_check=("dev", 25, True), no_check=("dev", 600, False), local_platform=("local", 1, False))
+def test_smoke_test_waits_for_the_first_check(environment, seconds, is_verified):
+    checked_at = time.monotonic() + seconds
+
+    def read_status(*_):
+        return {
+            "conditions": [],
+            "tenant_isolation": "enforced" if time.monotonic() > checked_at else "unknown",
+        }
+
+    service = Mock(get=lambda path: {"environment": environment}, find_as=read_status)
+    service.settings.stage = ""
+
+    with expect_error("" if is_verified else "not known", NotVerified):
+        assert "enforces" in SmokeTest(service, "acme", "5m", Mock()).check_isolation()
