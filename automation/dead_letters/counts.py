@@ -30,7 +30,7 @@ _MIN_AGE_SECONDS_PER_LETTER: Final = 0.005
 _FAST_GROWTH: Final = 0.05
 """A queue that has grown by this part of its limit is counted at once, before it can fill up."""
 _WAIT_SECONDS: Final = 1.5
-_EXPIRY_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000
+_TTL_SECONDS: Final = DEAD_LETTERS["message-ttl"] / 1000
 _LAST_COUNTS_SECONDS: Final = 2 * _MAX_AGE_SECONDS
 """RabbitMQ does not report an expiry, so a dead letter with less time left counts as lost."""
 _MAX_NAMES: Final = 10_000
@@ -106,7 +106,7 @@ class DeadLetterCounts:
             if tenant not in by_tenant and not (len(by_tenant) < _MAX_NAMES and NAME.accepts(tenant)):
                 stored, tenant = replace(stored, attributes={}), ""  # It still uses the queue's room.
             usage[queue].add(stored)
-            if stored.is_outcome and 0 < _EXPIRY_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS:
+            if stored.is_outcome and 0 < _TTL_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS:
                 self._shares.lost_outcomes.merge({tenant: now.timestamp()})
             tenant_counts = by_tenant[tenant]
             if name in counts or (len(counts) < _MAX_NAMES and is_function_id(*name.partition("/")[::2])):

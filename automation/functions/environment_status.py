@@ -117,7 +117,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             reason=Reason.DEPENDENCY,
             title=f"The receiver at {outage.stack_key} has an outage",
             cause=outage.error,
-            note=f"{outage.advice} Outcomes wait, and arrive once it works.",
+            note=f"{outage.advice} Waiting outcomes arrive once it works. Then replay any dead letters.",
         )
         for outage in observed.callback_outages
     ]
