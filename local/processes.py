@@ -64,7 +64,8 @@ class Session:
     service_environment: Mapping[str, str] = field(default_factory=dict)
     """Additional environment variables of the control plane."""
     service_module: str = field(default="local.control_plane", kw_only=True)
-    """The program of the control plane. Benchmarks replace it."""
+    platform_module: str = field(default="local.emulator.platform", kw_only=True)
+    """The programs of the control plane and of the emulator. Benchmarks replace them."""
     platform_arguments: tuple[str, ...] = ()
     dead_letter_api: bool = False
     """Whether the dead letter API is started."""
@@ -180,7 +181,7 @@ class Session:
         await self._spawn(
             PLATFORM,
             [
-                "local.emulator.platform",
+                self.platform_module,
                 f"--data={self.data}",
                 f"--cache={self.cache}",
                 *ports,

@@ -26,7 +26,9 @@ def parse(event: dict[str, Any]) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
+    # One producer, and no description of the arguments for the log, are the cheapest way to send tasks.
+    options = {"producer": app.producer_pool.acquire(), "argsrepr": "()"} if "--tuned" in sys.argv else {}
     for block in map(json.loads, sys.stdin):
-        for result in [parse.delay(block) for _ in range(int(sys.argv[1]))]:
+        for result in [parse.apply_async((block,), **options) for _ in range(int(sys.argv[1]))]:
             assert result.get(timeout=120)["block"] == block["block"]
         print("done", flush=True)

@@ -1,8 +1,10 @@
 """Measures blocks from `Client.publish` through tenants' parsers to the signed callback, beside Celery.
 
+The part `pods` has real pods. The part `fleet` has 1,000 tenants, with a stand-in for their pods.
 It exits with 1 if a figure misses its target. Needs Linux and `rabbitmq-server`.
 """
 
+import contextlib
 import math
 import os
 import sys
@@ -18,8 +20,10 @@ import uvloop
 from automation.background.log_collector import FLUSH_SECONDS
 from benchmarks.delivery.load import repeat
 from benchmarks.measure import Measured, options, percentiles, publish
+from benchmarks.parsers import fleet
 from benchmarks.parsers.backend import SMALL_BYTES, Block
-from benchmarks.parsers.celery_peer import Celery, start_celery
+from benchmarks.parsers.best_celery import compare_with_best_celery
+from benchmarks.parsers.celery_peer import TUNED, USUAL, Celery, start_celery
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores, price_requests, read_cpu_seconds
 from benchmarks.parsers.environment import (
     BACKGROUND,
@@ -29,8 +33,9 @@ from benchmarks.parsers.environment import (
     Environment,
     start_environment,
 )
-from benchmarks.parsers.soak import soak
+from benchmarks.parsers.soak import REPORT_SECONDS, soak
 from benchmarks.peers import PeerUnavailable
+from components.manifests.rabbitmq_cluster import SIZES
 from tests.rabbitmq.conftest import SERVER, Rabbit, serving
 
 MAXIMA: Final = {
@@ -40,8 +45,15 @@ MAXIMA: Final = {
     "healthy_p99_ratio": 2,
     "lost_results": 0,
     "failed_results": 0,
+    "total_cpu_to_best_celery": 1.0,
+    "own_cpu_to_best_celery": 1.6,
+    "cpu_at_1000_to_100": 1.25,
+    "lost_results_at_1000": 0,
+    "remaining_queues_at_1000": 0,
+    "peak_memory_to_limit": 0.8,
 }
 MINIMA: Final = {"concurrent_callbacks": 40}
+_PODS, _FLEET = "pods", "fleet"
 _LARGE_BYTES: Final = 60_000
 _FAULTY_TENANTS: Final = 5
 """The number of broken parsers, and also of the tenants whose results are refused."""
@@ -54,26 +66,14 @@ _BLOCKS_IN_FLIGHT: Final = 2
 _RABBITMQ_STATISTICS_MS: Final = 5000
 
 
-async def send_blocks(
-    environment: Environment, count: int, size_bytes: int = SMALL_BYTES, **fields: Any
-) -> list[Block]:
-    """Send at most a block a second, each after the outcomes of the previous one, as Celery's client does."""
-    backend, blocks = environment.backend, list[Block]()
-    for _ in range(count):
-        blocks += await backend.stream(environment.client, 1, size_bytes, **fields)
-        if missing := await backend.wait_for_outcomes(blocks[-1:]):
-            raise TimeoutError(f"{missing} outcomes of a block did not arrive")
-    return blocks
-
-
 async def compare_cpu(
     environment: Environment, celery: Celery, idle_cores: Mapping[str, float], size_bytes: int, blocks: int
 ) -> Measured:
     """Let the platform and Celery take turns, and return the round with the median ratio."""
-    (first,) = await send_blocks(environment, 1, size_bytes)
+    (first,) = await environment.send_blocks(1, size_bytes)
     rounds, parsers = list[Measured](), len(first.tenants)
     for _ in range(_ROUNDS):
-        stream = send_blocks(environment, blocks, size_bytes)
+        stream = environment.send_blocks(blocks, size_bytes)
         ours = await measure_cpu_ms(environment.list_processes(), idle_cores, stream, blocks * parsers)
         tasks = celery.stream(_SHORT_BLOCKS, size_bytes)
         theirs = await measure_cpu_ms(celery.list_processes(), idle_cores, tasks, _SHORT_BLOCKS * parsers)
@@ -106,7 +106,7 @@ async def measure_isolation(
     """Compare the latency of healthy tenants beside faulty ones with their latency in `baseline`."""
     faulty = tenants[:: len(tenants) // (2 * _FAULTY_TENANTS)][: 2 * _FAULTY_TENANTS]
     environment.backend.refused_tenants = faulty[::2]
-    blocks = await send_blocks(environment, len(baseline), broken=faulty[1::2])
+    blocks = await environment.send_blocks(len(baseline), broken=faulty[1::2])
     assert all(block.errors.keys() == set(faulty[1::2]) for block in blocks), "other parsers have failed"
     alone, beside = (_summarize_latencies(each, faulty) for each in (baseline, blocks))
     return {
@@ -136,9 +136,9 @@ async def measure(environment: Environment, celery: Celery, tenants: Sequence[st
     large = await compare_cpu(environment, celery, idle_cores, _LARGE_BYTES, _SHORT_BLOCKS)
     results |= await compare_cpu(environment, celery, idle_cores, SMALL_BYTES, _LONG_BLOCKS)
     results |= {f"large_{name}": value for name, value in large.items()}
-    baseline = await send_blocks(environment, _FAULT_BLOCKS)
+    baseline = await environment.send_blocks(_FAULT_BLOCKS)
     while (seconds := time.monotonic() - started_at) < FLUSH_SECONDS:
-        baseline += await send_blocks(environment, 1)
+        baseline += await environment.send_blocks(1)
     count = (len(blocks) - earlier_blocks) * len(tenants)
     background_seconds = read_cpu_seconds(processes)[BACKGROUND] - before[BACKGROUND]
     return {
@@ -151,38 +151,57 @@ async def measure(environment: Environment, celery: Celery, tenants: Sequence[st
     }
 
 
-async def run(rabbit: Rabbit, folder: Path, args: Namespace) -> Measured:
-    """Start the platform, deploy the parsers, and measure."""
+async def measure_pods(rabbit: Rabbit, folder: Path, args: Namespace) -> Measured:
+    """Start the platform, deploy parsers with real pods, and measure."""
     tenants = [f"c{number:03}" for number in range(args.parsers)]
-    async with start_environment(rabbit, folder) as environment:
+    async with start_environment(rabbit, folder) as environment, contextlib.AsyncExitStack() as cleanup:
         print(f"deploying {len(tenants)} parsers", flush=True)
         await environment.deploy_parsers(tenants)
-        await send_blocks(environment, 2)
-        print(f"measuring for at least {args.soak_seconds or FLUSH_SECONDS} seconds", flush=True)
+        await environment.send_blocks(2)
+        print(f"measuring for at least {args.soak_seconds or 2 * FLUSH_SECONDS} seconds", flush=True)
         if args.soak_seconds:
-            return await soak(environment, args.soak_seconds)
-        async with start_celery(environment.setup, len(tenants)) as celery:
-            return await measure(environment, celery, tenants)
+            return {"parsers": args.parsers, **await soak(environment, args.soak_seconds)}
+        celeries = {
+            name: await cleanup.enter_async_context(start_celery(environment.setup, len(tenants), name))
+            for name in (USUAL, *TUNED)
+        }
+        usual = celeries.pop(USUAL)
+        results = await compare_with_best_celery(environment, celeries, len(tenants))
+        return {"parsers": args.parsers, **results, **await measure(environment, usual, tenants)}
+
+
+def run_part(part: str, args: Namespace) -> Measured:
+    """Measure one part on a RabbitMQ of its own."""
+    with tempfile.TemporaryDirectory(prefix="bench-parsers-") as name:
+        (home := Path(name) / "rabbitmq").mkdir()
+        size = fleet.SIZE if part == _FLEET else SIZES["dev"]
+        with serving(home, _RABBITMQ_STATISTICS_MS, size) as rabbit:
+            if part == _FLEET:
+                return uvloop.run(fleet.measure(rabbit, Path(name), args.block_seconds, args.soak_seconds))
+            try:
+                return uvloop.run(measure_pods(rabbit, Path(name), args))
+            except PeerUnavailable as error:
+                sys.exit(f"cannot install Celery: {error}")
 
 
 def main() -> None:
     """Run the benchmark, and publish its results."""
     args = options(
         __doc__,
-        parsers=(100, "tenants, each with one parser"),
-        soak_seconds=(int(os.environ.get("SOAK_SECONDS", "0")), "run only the stream, for this long"),
+        (_PODS, _FLEET),
+        parsers=(100, f"tenants in the part {_PODS}, each with one parser"),
+        block_seconds=(12, f"interval between blocks in the part {_FLEET}"),
+        soak_seconds=(int(os.environ.get("SOAK_SECONDS", "0")), "length of a stream that reports memory"),
     )
     if args.parsers <= 2 * _FAULTY_TENANTS or args.soak_seconds < 0:
         sys.exit(f"--parsers must be above {2 * _FAULTY_TENANTS}, and --soak-seconds must not be negative")
+    if not 1 <= args.block_seconds <= REPORT_SECONDS:
+        sys.exit(f"--block-seconds is {args.block_seconds}; allowed: 1 to {REPORT_SECONDS}")
     if not SERVER:
         sys.exit("rabbitmq-server is not on the PATH; install it from conda-forge or Debian")
-    with tempfile.TemporaryDirectory(prefix="bench-parsers-") as name:
-        (home := Path(name) / "rabbitmq").mkdir()
-        with serving(home, statistics_interval_ms=_RABBITMQ_STATISTICS_MS) as rabbit:
-            try:
-                results = {"parsers": args.parsers} | uvloop.run(run(rabbit, Path(name), args))
-            except PeerUnavailable as error:
-                sys.exit(f"cannot install Celery: {error}")
+    results = Measured()
+    for part in args.only or (_PODS, _FLEET):
+        results |= run_part(part, args)
     targets = {name: f"<= {limit}" for name, limit in MAXIMA.items()}
     targets |= {name: f">= {limit}" for name, limit in MINIMA.items()}
     publish("parsers_soak" if args.soak_seconds else "parsers", results, targets)

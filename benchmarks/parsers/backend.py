@@ -66,6 +66,7 @@ class Backend:
     def __init__(self, port: int) -> None:
         self.url = f"http://127.0.0.1:{port}"
         self.blocks: dict[str, Block] = {}
+        self.block_seconds = 1.0
         self.delay_seconds = 0.0
         self.refused_tenants: Collection[str] = ()
         self.secret = _SECRET
@@ -98,13 +99,13 @@ class Backend:
         return block
 
     async def stream(
-        self, client: Client, seconds: int, size_bytes: int = SMALL_BYTES, **fields: Any
+        self, client: Client, seconds: float, size_bytes: int = SMALL_BYTES, **fields: Any
     ) -> list[Block]:
-        """Publish a block each second, whether or not the previous one has its outcomes."""
+        """Publish a block every `block_seconds`, whether or not the previous one has its outcomes."""
         blocks, started_at = [], time.monotonic()
-        for second in range(1, seconds + 1):
+        for number in range(1, round(seconds / self.block_seconds) + 1):
             blocks.append(await self.publish(client, size_bytes, **fields))
-            await asyncio.sleep(started_at + second - time.monotonic())
+            await asyncio.sleep(started_at + number * self.block_seconds - time.monotonic())
         return blocks
 
     async def wait_for_outcomes(self, blocks: Collection[Block], seconds: float = 120) -> int:

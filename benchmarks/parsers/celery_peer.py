@@ -15,9 +15,17 @@ from benchmarks.peers import Peer, ensure_installed
 
 _CELERY: Final = Peer("celery_tasks", "celery", "5.7.0")
 _WORKER_ARGUMENTS: Final = (
-    *("-m", "celery", "--quiet", "--app", _CELERY.maker, "worker", "--concurrency=2", "--loglevel=info"),
+    *("-m", "celery", "--quiet", "--app", _CELERY.maker, "worker"),
     *("--without-gossip", "--without-mingle", "--without-heartbeat"),
 )
+USUAL: Final = "usual"
+TUNED: Final = ("prefork", "solo")
+"""These have Celery's default log level, and one producer."""
+_VARIANTS: Final = {
+    USUAL: ("--concurrency=2", "--loglevel=info"),
+    "prefork": ("--concurrency=2",),
+    "solo": ("--pool=solo",),
+}
 
 
 @dataclass(frozen=True)
@@ -43,17 +51,17 @@ class Celery:
 
 
 @contextlib.asynccontextmanager
-async def start_celery(setup: Setup, parsers: int) -> AsyncIterator[Celery]:
+async def start_celery(setup: Setup, parsers: int, variant: str) -> AsyncIterator[Celery]:
     """Run Celery in a virtual host of its own. Raises PeerUnavailable."""
     folder = await asyncio.to_thread(ensure_installed, "python", _CELERY)
     python = str(folder / "bin/python")
     with setup.virtual_host() as vhost:
         options = {"cwd": folder, "env": consumer_variables(setup, vhost, "") | {"PYTHONWARNINGS": "ignore"}}
+        worker_arguments = *_WORKER_ARGUMENTS, *_VARIANTS[variant], f"--logfile={setup.folder}/celery.log"
+        client_arguments = "-m", _CELERY.maker, str(parsers), *(["--tuned"] if variant in TUNED else [])
         async with (
-            _run(
-                python, *_WORKER_ARGUMENTS, f"--logfile={setup.folder}/celery.log", stdout=DEVNULL, **options
-            ) as worker,
-            _run(python, "-m", _CELERY.maker, str(parsers), stdin=PIPE, stdout=PIPE, **options) as client,
+            _run(python, *worker_arguments, stdout=DEVNULL, **options) as worker,
+            _run(python, *client_arguments, stdin=PIPE, stdout=PIPE, **options) as client,
         ):
             yield Celery(worker, client)
 

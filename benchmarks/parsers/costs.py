@@ -7,11 +7,13 @@ from collections import defaultdict
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from typing import Final
 
+from automation.background.log_collector import LOG_SECONDS
 from benchmarks.measure import Measured
 from benchmarks.parsers.environment import BACKGROUND, CONTROL_PLANE
 from benchmarks.storage.s3_server import DOLLARS_PER_MILLION, Request
 
-_REST_SECONDS: Final = 3
+_REST_SECONDS: Final = 3 * LOG_SECONDS
+"""Whole periods of the most expensive periodic task."""
 _MONTH_SECONDS: Final = 730 * 3600
 
 Processes = Mapping[str, Sequence[int]]
@@ -43,7 +45,7 @@ async def measure_cpu_ms(
     await work
     after, seconds = read_cpu_seconds(processes), time.monotonic() - started_at
     used = {role: after[role] - before[role] - idle_cores[role] * seconds for role in after}
-    return {role: round(max(0, used[role]) * 1000 / results, 2) for role in used}
+    return {role: round(max(0, used[role]) * 1000 / results, 3) for role in used}
 
 
 def price_requests(requests: Iterable[Request], seconds: float, results: int) -> Measured:

@@ -25,7 +25,16 @@ from benchmarks.delivery.paths import (
     list_rabbitmq_processes,
     run_program,
 )
-from benchmarks.parsers.backend import BLOCK_TYPE, CALLBACK_KEY, SOURCE, Backend, serve_backend
+from benchmarks.parsers import stand_in
+from benchmarks.parsers.backend import (
+    BLOCK_TYPE,
+    CALLBACK_KEY,
+    SMALL_BYTES,
+    SOURCE,
+    Backend,
+    Block,
+    serve_backend,
+)
 from benchmarks.storage.s3_server import S3Server
 from components.manifests import rabbitmq_topology
 from components.manifests.trigger import LONG_RETRY_DELIVERY
@@ -46,6 +55,10 @@ BACKGROUND: Final = "background"
 CONSUMER: Final = "consumer"
 DEAD_LETTERS: Final = "dead_letters"
 RUNTIME: Final = "runtime"
+RABBITMQ: Final = "rabbitmq"
+EMULATOR: Final = "emulator"
+BACKEND: Final = "backend"
+"""The benchmark's own process, which also serves S3."""
 _MODULES: Final = {
     CONTROL_PLANE: "benchmarks.parsers.control_plane",
     CONSUMER: "service.consumer",
@@ -78,6 +91,8 @@ class Environment:
     background_client: Client
     variables: Mapping[str, Mapping[str, str]]
     """The environment variables of each program that can be killed and started."""
+    has_pods: bool
+    """If False, one stand-in replaces all pods."""
     _programs: dict[str, tuple[int, contextlib.AsyncExitStack]] = field(default_factory=dict)
 
     async def start(self, role: str) -> None:
@@ -96,13 +111,27 @@ class Environment:
         spec = {"on": [BLOCK_TYPE], "scaling": {"minReplicas": 1, "maxReplicas": 1}, **spec}
 
         def deploy(tenant: str) -> None:
-            self.background_client.deploy(f"{tenant}/parser", f"TENANT = {tenant!r}\n{_PARSER}", spec=spec)
+            client, name = self.background_client, f"{tenant}/parser"
+            if self.has_pods:
+                client.deploy(name, f"TENANT = {tenant!r}\n{_PARSER}", spec=spec)
+            else:  # The client has no public method for a prebuilt image.
+                source = {"type": "image", "image": {"repository": stand_in.name_image(tenant)}}
+                client._deploy(name, source, spec, use_function_yaml=False, timeout=600)
 
         threads, loop = ThreadPoolExecutor(4), asyncio.get_running_loop()
         try:
             await asyncio.gather(*(loop.run_in_executor(threads, deploy, tenant) for tenant in tenants))
         finally:
             threads.shutdown(wait=False, cancel_futures=True)  # The threads need this loop's S3 server.
+
+    async def send_blocks(self, count: int, size_bytes: int = SMALL_BYTES, **fields: Any) -> list[Block]:
+        """Send at most a block a second, each after the previous one's outcomes, as Celery's client does."""
+        blocks = list[Block]()
+        for _ in range(count):
+            blocks += await self.backend.stream(self.client, 1, size_bytes, **fields)
+            if missing := await self.backend.wait_for_outcomes(blocks[-1:]):
+                raise TimeoutError(f"{missing} outcomes of a block did not arrive")
+        return blocks
 
     def list_processes(self) -> dict[str, list[int]]:
         """Return the process IDs of each role, including worker processes."""
@@ -113,8 +142,9 @@ class Environment:
             **{role: list_family(pid) for role, pid in parents.items()},
             BACKGROUND: list_family(session.pids[SERVICE]),
             RUNTIME: pods,
-            "rabbitmq": list_rabbitmq_processes(),
-            "emulator": [emulator],
+            RABBITMQ: list_rabbitmq_processes(),
+            BACKEND: [os.getpid()],
+            EMULATOR: [emulator],
         }
 
 
@@ -130,6 +160,7 @@ async def start_environment(
     *,
     backlog_bytes: int = ARGS.backlog_bytes,
     amqp_variables: Mapping[str, str] | None = None,
+    has_pods: bool = True,
 ) -> AsyncIterator[Environment]:
     """Start a platform without functions. The consumer and the dead-letter service get `amqp_variables`."""
     async with contextlib.AsyncExitStack() as cleanup:
@@ -139,6 +170,8 @@ async def start_environment(
         ports = {role: cleanup.enter_context(reserve_port()) for role in _MODULES}
         urls = {role: f"http://127.0.0.1:{port}" for role, port in ports.items()}
         session = _create_session(folder, s3, backend, urls)
+        if not has_pods:
+            session.platform_module = stand_in.__name__
         cleanup.push_async_callback(session.stop)
         addresses, settings = await session.start(), session.configuration.settings
         function_url = addresses.gateway.replace("127.0.0.1", "{name}.{namespace}.localhost")
@@ -174,6 +207,7 @@ async def start_environment(
             backend=backend,
             client=Client(urls[CONTROL_PLANE], token),
             background_client=Client(addresses.service, token),
+            has_pods=has_pods,
             variables={
                 role: service if role == CONTROL_PLANE else amqp | {"PORT": str(port)}
                 for role, port in ports.items()

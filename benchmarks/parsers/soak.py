@@ -9,11 +9,11 @@ from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import price_requests, read_cpu_seconds
 from benchmarks.parsers.environment import Environment
 
-_REPORT_SECONDS: Final = 60
+REPORT_SECONDS: Final = 60
 
 
 async def soak(environment: Environment, seconds: int) -> Measured:
-    """Publish a block each second, and print a line each minute."""
+    """Publish blocks, and print a line each minute."""
     backend, requests, processes = (
         environment.backend,
         environment.s3.trace.requests,
@@ -22,8 +22,8 @@ async def soak(environment: Environment, seconds: int) -> Measured:
     blocks, memory = list[Block](), list[dict[str, int]]()
     requests.clear()
     before, started_at = read_cpu_seconds(processes), time.monotonic()
-    while len(blocks) < seconds:
-        blocks += await backend.stream(environment.client, min(_REPORT_SECONDS, seconds - len(blocks)))
+    for elapsed_seconds in range(0, seconds, REPORT_SECONDS):
+        blocks += await backend.stream(environment.client, min(REPORT_SECONDS, seconds - elapsed_seconds))
         memory.append(
             {role: round(sum(map(rss_mib, pids))) for role, pids in environment.list_processes().items()}
         )

@@ -179,8 +179,9 @@ def rabbit(tmp_path_factory):
 
 
 @contextlib.contextmanager
-def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
+def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, size=rabbitmq_cluster.SIZES["dev"], **tls):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
+    settings = {"size": size, **tls}
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
     # The node's name resolves to 127.0.0.1, so Erlang's distribution and epmd listen there.
@@ -195,7 +196,7 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
     named.mkdir()
     certificate_authority.issue(named, f"{ARGS.cluster}.{ARGS.cluster_namespace}.svc")
     (home / "rabbitmq.conf").write_text(
-        rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"], **settings)
+        rabbitmq_cluster.configuration(tls=True, **settings)
         + f"listeners.tcp.1 = {host}:{amqp}\nlisteners.ssl.1 = {host}:{tls}\n"
         + f"management.tcp.ip = {host}\nmanagement.tcp.port = {management}\n"
         + f"management.ssl.ip = {host}\nmanagement.ssl.port = {management_tls}\n"

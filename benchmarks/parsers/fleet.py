@@ -1,0 +1,141 @@
+"""Runs a thousand tenants with the sizes of `prd`, through an outage of the backend."""
+
+import asyncio
+import json
+import re
+import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from automation.background.log_collector import FLUSH_SECONDS
+from benchmarks.measure import Measured, percentiles
+from benchmarks.parsers.backend import Block
+from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
+from benchmarks.parsers.environment import (
+    BACKEND,
+    BACKGROUND,
+    CONSUMER,
+    CONTROL_PLANE,
+    DEAD_LETTERS,
+    RABBITMQ,
+    Environment,
+    start_environment,
+)
+from benchmarks.parsers.soak import soak
+from benchmarks.parsers.stand_in import TENANTS
+from components.manifests import consumer, dead_letters
+from components.manifests.rabbitmq_cluster import SIZES
+from components.manifests.rabbitmq_topology import BACKLOG_INFIX
+from components.settings.environment_defaults import CAPACITIES
+from kn_lambda import Unavailable
+from tests.rabbitmq.conftest import Rabbit
+
+SIZE: Final = SIZES["prd"]
+_SMALL_TENANTS: Final = 100
+_OUTAGE_SECONDS: Final = 600
+_RECOVERY_SECONDS: Final = 1800
+_OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
+_LIMITS_MIB: Final = {
+    **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
+    CONSUMER: consumer.COMPUTE.memory_limits,
+    DEAD_LETTERS: dead_letters.COMPUTE.memory_limits,
+    RABBITMQ: 1024 * int(SIZE.limits[1].removesuffix("Gi")),
+}
+
+
+async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_seconds: int) -> Measured:
+    """Compare the cost of a result at two sizes, and then fail the backend."""
+    async with start_environment(rabbit, folder, backlog_bytes=SIZE.backlog_bytes, has_pods=False) as fleet:
+        fleet.backend.block_seconds = block_seconds
+        small = await _measure_growth(fleet, TENANTS[:_SMALL_TENANTS])
+        large = await _measure_growth(fleet, TENANTS[_SMALL_TENANTS:])
+        outage = await _measure_outage(fleet)
+        stream = {"stream_at_1000": await soak(fleet, soak_seconds)} if soak_seconds else {}
+        blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
+    return {
+        "block_seconds_at_1000": block_seconds,
+        "stand_in_at_100": small,
+        "stand_in_at_1000": large,
+        "cpu_at_1000_to_100": round(large["total_cpu_ms"] / small["total_cpu_ms"], 2),
+        **outage,
+        **stream,
+        "results_at_1000": sum(len(block.latencies) for block in blocks),
+        "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
+        "peak_memory_mib": peaks,
+        "peak_memory_to_limit": round(max(peaks[role] / limit for role, limit in _LIMITS_MIB.items()), 2),
+    }
+
+
+async def _measure_growth(fleet: Environment, new_tenants: Sequence[str]) -> Measured:
+    """Add tenants, and measure a stream that is long enough to store each history and log."""
+    print(f"deploying {len(new_tenants)} parsers", flush=True)
+    await fleet.deploy_parsers(new_tenants)
+    print(f"measuring for about {FLUSH_SECONDS + 90} seconds", flush=True)
+    backend, processes, blocks = fleet.backend, fleet.list_processes(), list[Block]()
+
+    async def send(seconds: float) -> None:
+        blocks[:] = await backend.stream(fleet.client, seconds)
+        await backend.wait_for_outcomes(blocks)
+
+    await send(2 * backend.block_seconds)
+    idle_cores = await measure_idle_cores(processes)
+    results = round(FLUSH_SECONDS / backend.block_seconds) * len(blocks[0].tenants)
+    cpu_ms = await measure_cpu_ms(processes, idle_cores, send(FLUSH_SECONDS), results)
+    figures = {
+        "total_cpu_ms": round(sum(cpu_ms[role] for role in _OUR_ROLES), 2),
+        "cpu_ms": cpu_ms,
+        "idle_cores": {role: round(cores, 3) for role, cores in idle_cores.items()},
+        "latency_ms": percentiles([seconds for block in blocks for seconds in block.latencies.values()]),
+    }
+    print(json.dumps(figures), flush=True)
+    return figures
+
+
+async def _measure_outage(fleet: Environment) -> Measured:
+    """Respond to all callbacks with 500, and then wait for the outcomes and for the queues to go away."""
+    backend, blocks, queue_counts = fleet.backend, list[Block](), list[int]()
+
+    async def send() -> None:
+        try:
+            blocks.extend(await backend.stream(fleet.client, backend.block_seconds))
+        except Unavailable:
+            await asyncio.sleep(backend.block_seconds)
+        queue_counts.append(await asyncio.to_thread(_count_backlog_queues, fleet))
+        pending, peaks = sum(len(block.missing) for block in blocks), _read_peak_mib(fleet.list_processes())
+        print(json.dumps({"pending": pending, "queues": queue_counts[-1], "peak_mib": peaks}), flush=True)
+
+    print(f"failing all callbacks for {_OUTAGE_SECONDS} seconds", flush=True)
+    backend.refused_tenants, ends_at = frozenset(TENANTS), time.monotonic() + _OUTAGE_SECONDS
+    while time.monotonic() < ends_at:
+        await send()
+    backend.refused_tenants, delayed, ended_at = (), list(blocks), time.monotonic()
+    while any(block.missing for block in delayed) and time.monotonic() < ended_at + _RECOVERY_SECONDS:
+        await send()
+    recovery_seconds = time.monotonic() - ended_at
+    while queue_counts[-1] and time.monotonic() < ended_at + _RECOVERY_SECONDS:
+        await send()
+    await backend.wait_for_outcomes(blocks)
+    figures = {
+        "delayed_results": sum(len(block.tenants) for block in delayed),
+        "rejected_blocks": sum(not block.tenants for block in backend.blocks.values()),
+        "recovery_seconds": round(recovery_seconds),
+        "peak_queues": max(queue_counts),
+        "cleanup_seconds": round(time.monotonic() - ended_at),
+    }
+    return {"outage_at_1000": figures, "remaining_queues_at_1000": queue_counts[-1]}
+
+
+def _count_backlog_queues(fleet: Environment) -> int:
+    queues = fleet.setup.rabbit.call("GET", f"queues/{fleet.vhost}?disable_stats=true&columns=name")
+    return sum(f"{BACKLOG_INFIX}of-" in queue["name"] for queue in queues)
+
+
+def _read_peak_mib(processes: Mapping[str, Sequence[int]]) -> dict[str, int]:
+    """Return the highest resident memory of each program so far, which samples could miss."""
+
+    def read_kib(pid: int) -> int:
+        match = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+        return int(match[1]) if match else 0
+
+    return {role: sum(map(read_kib, processes[role])) // 1024 for role in _LIMITS_MIB}
