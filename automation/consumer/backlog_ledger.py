@@ -26,6 +26,7 @@ class Ledger:
         self.backlog = backlog
         self.used_at = now
         """The last time at which the backlog had events."""
+        self.observed_at = 0.0
         self._limit_bytes = limit_bytes
         self._refused_at_bytes: int | None = None
         oldest_at = backlog.oldest_at if backlog.events else now
@@ -69,7 +70,7 @@ class Ledger:
             self._batches = waiting[::-1]
         if not events:
             self._refused_at_bytes = None
-        self._limit_bytes = limit_bytes
+        self.observed_at, self._limit_bytes = now, limit_bytes
         self._update_state()
 
     def _update_state(self) -> None:

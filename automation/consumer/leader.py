@@ -7,6 +7,8 @@ queue, as a message that it does not acknowledge. If it fails, RabbitMQ gives th
 
 import asyncio
 import contextlib
+import heapq
+import itertools
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -29,6 +31,9 @@ from automation.events.size_limits import MAX_MESSAGE_BYTES
 DIRECTORY_HEADER: Final = "x-consumer-directory"
 """No sender can set it, because the copies of events lose such headers."""
 _CHECK_SECONDS: Final = 0.25
+_QUEUES_PER_CHECK: Final = 50
+"""With more, they take turns. Otherwise a thousand queues would keep a core busy, and delay the notices."""
+_QUEUES_PER_CREATION: Final = 32
 _IDLE_CHECK_SECONDS: Final = 2.0
 """Applies to empty queues, and to the question whether a function was deleted."""
 _RENEWAL_SECONDS: Final = 5.0
@@ -36,6 +41,8 @@ _RENEWAL_SECONDS: Final = 5.0
 _LINGER_FACTOR: Final = 1.1
 _QUEUES_PER_FULL_BACKLOG: Final = 64
 """Even an empty queue counts as a part of a full one, which limits the number of queues."""
+_MAX_EMPTY_QUEUE_BYTES: Final = 3_000_000
+"""The larger RabbitMQ of `prd` then has queues for the functions and the outcomes of a thousand tenants."""
 
 logger = logging.getLogger(__name__)
 
@@ -61,13 +68,17 @@ class Leader:
         self._settings = settings
         self._on_events = on_events
         self._ledgers: dict[str, Ledger] = {}
+        self._requested: dict[str, Subscriber] = {}
+        """The subscribers whose events wait for a queue."""
         self._refused: dict[Subscriber, float] = {}
         """The subscribers whose tenant had no room for a further queue, and when."""
         self._last_notice = dict(replica.backlogs.by_name)
         self._directory_tags: list[int] = []
         self._directory_lock = asyncio.Lock()
         self._renew_at = self._check_idle_at = 0.0
-        self._min_queue_bytes = replica.config.backlog_bytes // _QUEUES_PER_FULL_BACKLOG
+        self._min_queue_bytes = min(
+            replica.config.backlog_bytes // _QUEUES_PER_FULL_BACKLOG, _MAX_EMPTY_QUEUE_BYTES
+        )
         self._stored_bytes = self._count_bytes(())
         self._is_resigned = False
         self.tasks = [asyncio.create_task(self._maintain()), asyncio.create_task(self._watch_deletions())]
@@ -90,7 +101,8 @@ class Leader:
             if (name := backlog.subscriber.name) not in self._ledgers:
                 # The earlier leader may have added events of any size after it stored the directory.
                 stored = replace(backlog, largest_bytes=MAX_MESSAGE_BYTES)
-                self._register(self._open_ledger(self._last_notice.pop(name, stored)))
+                self._ledgers[name] = self._open_ledger(self._last_notice.pop(name, stored))
+        self._apply_changes()
 
     async def add(self, subscriber: Subscriber, copy: AmqpMessage, *, has_record: bool) -> bool:
         """Add an event to a backlog. Return False if there is no room. Raises OSError."""
@@ -113,20 +125,32 @@ class Leader:
         """Return the ledger of a queue that is in the directory, or None if the tenant has no room."""
         if self._replica.publisher.alarm:
             raise PublishingBlocked(self._replica.publisher.alarm)
+        self._requested[subscriber.name] = subscriber
         async with self._directory_lock:
-            if subscriber.name not in self._ledgers and self._room_bytes(subscriber) >= self._min_queue_bytes:
-                ledger = self._open_ledger(Backlog(subscriber=subscriber))
-                await self._observe(ledger)
-                await self._store_directory(ledger.backlog)
-                self._register(ledger)
+            self._requested.pop(subscriber.name, None)
+            if subscriber.name not in self._ledgers:
+                others = list(itertools.islice(self._requested, _QUEUES_PER_CREATION - 1))
+                await self._create_queues([subscriber, *map(self._requested.pop, others)])
             return self._ledgers.get(subscriber.name)
+
+    async def _create_queues(self, subscribers: Iterable[Subscriber]) -> None:
+        """Create several queues with one directory. An outage of the backend needs one for each tenant."""
+        ledgers = []
+        for subscriber in subscribers:
+            if subscriber.name not in self._ledgers and self._room_bytes(subscriber) >= self._min_queue_bytes:
+                self._stored_bytes.acquire(subscriber.tenant, self._min_queue_bytes, force=True)
+                ledgers.append(self._open_ledger(Backlog(subscriber=subscriber)))
+        if ledgers:
+            try:
+                await asyncio.gather(*map(self._observe, ledgers))
+                await self._store_directory(*(ledger.backlog for ledger in ledgers))
+                for ledger in ledgers:
+                    self._ledgers.setdefault(ledger.backlog.subscriber.name, ledger)
+            finally:
+                self._apply_changes()
 
     def _open_ledger(self, backlog: Backlog) -> Ledger:
         return Ledger(backlog, self._replica.config.backlog_bytes, self._replica.system.time())
-
-    def _register(self, ledger: Ledger) -> None:
-        self._ledgers.setdefault(ledger.backlog.subscriber.name, ledger)
-        self._apply_changes()
 
     async def _maintain(self) -> None:
         while self.is_active:
@@ -148,11 +172,7 @@ class Leader:
         checks_idle = now >= self._check_idle_at
         if checks_idle:
             self._check_idle_at = now + _IDLE_CHECK_SECONDS
-        ledgers = [
-            ledger
-            for ledger in self._ledgers.values()
-            if checks_idle or ledger.backlog.events or now - ledger.used_at < _IDLE_CHECK_SECONDS
-        ]
+        ledgers = self._select_due(now)
         for ledger in ledgers:
             await self._observe(ledger)
             await self._delete_if_unused(ledger)
@@ -165,6 +185,18 @@ class Leader:
         if ledgers or self._refused or checks_idle:
             notice = _to_message(self._replica.backlogs.by_name.values())
             await self._replica.publisher.publish(notice, self._replica.queues.notices)
+
+    def _select_due(self, now: float) -> list[Ledger]:
+        """Return the backlogs to measure. Large ones get more turns, because their senders may be waiting."""
+
+        def is_due(ledger: Ledger) -> bool:
+            is_busy = bool(ledger.backlog.events) or now - ledger.used_at < _IDLE_CHECK_SECONDS
+            return is_busy or now - ledger.observed_at >= _IDLE_CHECK_SECONDS
+
+        def rank(ledger: Ledger) -> float:
+            return (now - ledger.observed_at) * max(ledger.backlog.size_bytes, self._min_queue_bytes)
+
+        return heapq.nlargest(_QUEUES_PER_CHECK, filter(is_due, self._ledgers.values()), key=rank)
 
     async def _observe(self, ledger: Ledger) -> None:
         backlog, queues = ledger.backlog, self._replica.queues

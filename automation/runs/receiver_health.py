@@ -7,6 +7,7 @@ that the database cannot store. It responds with 400 both to an invalid result, 
 
 import math
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Final
 
 from automation.errors import CallbackFailed, OutcomeRefused
@@ -25,6 +26,7 @@ _HALF_LIFE_SECONDS: Final = 15.0
 _RETRY_SECONDS: Final = 25.0
 """How long a Trigger retries a refused outcome, which is almost as long as it retries other events."""
 _SLOTS_PER_TENANT: Final = 2
+_CROWDED_SLOTS: Final = MAX_PARALLELISM // 2
 _UNAVAILABLE_STATUSES: Final = (408, 429, 502, 503, 504)
 """These rarely depend on the outcome."""
 _BRIEF_OUTAGE_SECONDS: Final = 3.0
@@ -144,8 +146,8 @@ class ReceiverHealth:
 
     def _is_crowding(self, tenant: _Tenant) -> bool:
         """Return whether failures could hold half of a dispatcher's slots, and a tenant more than its own."""
-        counts = (len(each.failures) for each in self._tenants.values())
-        return len(tenant.failures) > _SLOTS_PER_TENANT and sum(counts) > MAX_PARALLELISM // 2
+        totals = accumulate(len(each.failures) for each in self._tenants.values())
+        return len(tenant.failures) > _SLOTS_PER_TENANT and any(total > _CROWDED_SLOTS for total in totals)
 
     def _should_make_way(self, tenant: _Tenant, failure: _Failure, outage: Outage, now: float) -> bool:
         """A burst of refused outcomes looks like an outage until the dispatcher gets past it."""

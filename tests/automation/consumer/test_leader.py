@@ -1,0 +1,134 @@
+"""The leader with the queues of a thousand tenants, on a virtual clock."""
+
+import asyncio
+from collections import Counter
+from concurrent.futures import Future
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+from pamqp import commands
+
+from automation.consumer.backlogs import Subscriber, decode_backlogs
+from automation.consumer.leader import Leader
+from automation.consumer.messages import notice_message
+from automation.consumer.outbox import Outbox
+from automation.consumer.replica import Replica
+from automation.consumer.routes import ISOLATED_OUTCOMES
+from components.manifests.rabbitmq_cluster import SIZES
+from tests.automation.consumer.outcome_stream import CONFIG, Clock
+
+REQUEST_SECONDS = 0.001
+EVENT = notice_message(b"{}")
+
+
+class RabbitMq:
+    """Counts the messages in each queue, and the leader's requests."""
+
+    alarm = ""
+
+    def __init__(self, environment="prd"):
+        self.clock, self.closed = Clock(), Future()
+        self.lengths, self.declarations, self.directories = {}, Counter(), []
+        self.is_down = False
+        config = replace(CONFIG, backlog_bytes=SIZES[environment].backlog_bytes)
+        self.replica = Replica(None, config, None, self.clock)
+        self.replica.publisher = self.replica.connections = self
+
+    def run(self, test):
+        async def lead():
+            self.leader = Leader(self, self.replica, Outbox(self.replica), None, lambda: None)
+            await test()
+
+        self.clock.run(lead())
+
+    async def add(self, tenants, event=EVENT):
+        subscribers = (Subscriber(f"{ISOLATED_OUTCOMES}{tenant}") for tenant in tenants)
+        additions = (self.leader.add(each, event, has_record=False) for each in subscribers)
+        return await asyncio.gather(*additions, return_exceptions=True)
+
+    async def select(self):
+        return self
+
+    async def get(self, queue):
+        assert not self.lengths[queue]
+
+    async def call(self, method):
+        await asyncio.sleep(REQUEST_SECONDS)
+        if self.is_down:
+            raise ConnectionError("the connection was lost")
+        if isinstance(method, commands.Queue.Delete):
+            return self.lengths.pop(method.queue)
+        self.declarations[method.queue] += 1
+        return SimpleNamespace(message_count=self.lengths.setdefault(method.queue, 0))
+
+    async def publish(self, message, exchange, **options):
+        await asyncio.sleep(REQUEST_SECONDS)
+        if message.routing_key == self.replica.queues.leader:
+            backlogs = decode_backlogs(message.body)
+            self.directories.append({self.replica.queues.backlog(each.subscriber.name) for each in backlogs})
+        elif not exchange:
+            assert message.routing_key in self.directories[-1], "the next leader would not find the event"
+            self.lengths[message.routing_key] += 1
+
+
+def test_creates_queues_in_batches():
+    rabbit = RabbitMq()
+
+    async def test():
+        assert await rabbit.add([*range(1000), *range(1000)]) == [True] * 2000
+        assert list(rabbit.lengths.values()) == [2] * 1000
+        assert len(rabbit.directories) < 50
+
+    rabbit.run(test)
+
+
+def test_failed_batch_is_not_taken_for_overflow():
+    rabbit = RabbitMq()
+
+    async def test():
+        rabbit.is_down = True
+        assert {type(error) for error in await rabbit.add(range(100))} == {ConnectionError}
+        rabbit.is_down = False
+        assert await rabbit.add(range(100)) == [True] * 100
+
+    rabbit.run(test)
+
+
+@pytest.mark.parametrize(("environment", "least", "most"), [("dev", 1000, 1024), ("prd", 2500, 2560)])
+def test_limits_the_number_of_queues(environment, least, most):
+    rabbit = RabbitMq(environment)
+
+    async def test():
+        assert least <= sum(await rabbit.add(range(3000))) == len(rabbit.lengths) <= most
+
+    rabbit.run(test)
+
+
+def test_queues_take_turns_and_a_large_backlog_gets_more():
+    rabbit = RabbitMq()
+
+    async def test():
+        await rabbit.add(range(1000))
+        await rabbit.add([999] * 300, notice_message(bytes(1_000_000)))
+        rabbit.declarations.clear()
+        await asyncio.sleep(10)
+        assert rabbit.declarations.total() <= 2000
+        assert len(rabbit.declarations) == 1000
+        assert rabbit.declarations[rabbit.replica.queues.backlog(f"{ISOLATED_OUTCOMES}999")] >= 30
+
+    rabbit.run(test)
+
+
+def test_deletes_the_queues_once_they_are_empty():
+    rabbit = RabbitMq()
+
+    async def test():
+        await rabbit.add(range(120))
+        busy = next(iter(rabbit.lengths))
+        rabbit.lengths = dict.fromkeys(rabbit.lengths, 0) | {busy: 1}
+        timeout = max(CONFIG.routes.function_timeout_seconds, CONFIG.routes.service_timeout_seconds)
+        await asyncio.sleep(1.1 * timeout + 20)
+        assert rabbit.lengths.keys() == rabbit.directories[-1] == {busy}
+
+    rabbit.run(test)
