@@ -62,7 +62,8 @@ class Setup:
         try:
             yield name
         finally:
-            self.rabbit.call("DELETE", f"vhosts/{name}")
+            with suppress(TimeoutError):  # With hundreds of queues, this can take minutes.
+                self.rabbit.call("DELETE", f"vhosts/{name}")
 
     def common_processes(self) -> dict[str, list[int]]:
         """Return the process IDs of RabbitMQ, the function's wrapper, and the storage and API server."""

@@ -13,7 +13,7 @@ import time
 from argparse import Namespace
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import uvloop
 
@@ -45,10 +45,12 @@ MAXIMA: Final = {
     "healthy_p99_ratio": 2,
     "lost_results": 0,
     "failed_results": 0,
+    "rejected_blocks": 0,
     "total_cpu_to_best_celery": 1.0,
     "own_cpu_to_best_celery": 1.6,
     "cpu_at_1000_to_100": 1.25,
     "lost_results_at_1000": 0,
+    "rejected_blocks_at_1000": 0,
     "remaining_queues_at_1000": 0,
     "peak_memory_to_limit": 0.8,
 }
@@ -146,6 +148,7 @@ async def measure(environment: Environment, celery: Celery, tenants: Sequence[st
         "background_cpu_ms": round(background_seconds * 1000 / count, 2),
         **price_requests(requests, seconds, count),
         "lost_results": sum(len(block.missing) for block in blocks.values()),
+        "rejected_blocks": environment.backend.count_rejected(),
         "failed_results": sum(len(block.errors) for block in blocks.values()),
         **await measure_isolation(environment, tenants, baseline[-_FAULT_BLOCKS:]),
     }

@@ -17,7 +17,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from kn_common.ports import reserve_port
-from kn_lambda import Client
+from kn_lambda import Client, Unavailable
 
 BLOCK_TYPE: Final = "block.mined"
 SOURCE: Final = "chain"
@@ -98,13 +98,23 @@ class Backend:
         block.tenants = frozenset(name.partition("/")[0] for name in event.subscribers)
         return block
 
+    def count_rejected(self) -> int:
+        """Return how many blocks the platform has not accepted."""
+        return sum(not block.tenants for block in self.blocks.values())
+
     async def stream(
         self, client: Client, seconds: float, size_bytes: int = SMALL_BYTES, **fields: Any
     ) -> list[Block]:
-        """Publish a block every `block_seconds`, whether or not the previous one has its outcomes."""
+        """Publish a block every `block_seconds`, whether or not the previous one has its outcomes.
+
+        A block that the platform does not accept has no tenants.
+        """
         blocks, started_at = [], time.monotonic()
         for number in range(1, round(seconds / self.block_seconds) + 1):
-            blocks.append(await self.publish(client, size_bytes, **fields))
+            try:
+                blocks.append(await self.publish(client, size_bytes, **fields))
+            except Unavailable:
+                blocks.append(Block())
             await asyncio.sleep(started_at + number * self.block_seconds - time.monotonic())
         return blocks
 

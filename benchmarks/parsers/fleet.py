@@ -28,7 +28,6 @@ from components.manifests import consumer, dead_letters
 from components.manifests.rabbitmq_cluster import SIZES
 from components.manifests.rabbitmq_topology import BACKLOG_INFIX
 from components.settings.environment_defaults import CAPACITIES
-from kn_lambda import Unavailable
 from tests.rabbitmq.conftest import Rabbit
 
 SIZE: Final = SIZES["prd"]
@@ -62,6 +61,7 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         **stream,
         "results_at_1000": sum(len(block.latencies) for block in blocks),
         "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
+        "rejected_blocks_at_1000": fleet.backend.count_rejected(),
         "peak_memory_mib": peaks,
         "peak_memory_to_limit": round(max(peaks[role] / limit for role, limit in _LIMITS_MIB.items()), 2),
     }
@@ -80,7 +80,7 @@ async def _measure_growth(fleet: Environment, new_tenants: Sequence[str]) -> Mea
 
     await send(2 * backend.block_seconds)
     idle_cores = await measure_idle_cores(processes)
-    results = round(FLUSH_SECONDS / backend.block_seconds) * len(blocks[0].tenants)
+    results = round(FLUSH_SECONDS / backend.block_seconds) * max(len(block.tenants) for block in blocks)
     cpu_ms = await measure_cpu_ms(processes, idle_cores, send(FLUSH_SECONDS), results)
     figures = {
         "total_cpu_ms": round(sum(cpu_ms[role] for role in _OUR_ROLES), 2),
@@ -97,10 +97,7 @@ async def _measure_outage(fleet: Environment) -> Measured:
     backend, blocks, queue_counts = fleet.backend, list[Block](), list[int]()
 
     async def send() -> None:
-        try:
-            blocks.extend(await backend.stream(fleet.client, backend.block_seconds))
-        except Unavailable:
-            await asyncio.sleep(backend.block_seconds)
+        blocks.extend(await backend.stream(fleet.client, backend.block_seconds))
         queue_counts.append(await asyncio.to_thread(_count_backlog_queues, fleet))
         pending, peaks = sum(len(block.missing) for block in blocks), _read_peak_mib(fleet.list_processes())
         print(json.dumps({"pending": pending, "queues": queue_counts[-1], "peak_mib": peaks}), flush=True)
@@ -118,7 +115,6 @@ async def _measure_outage(fleet: Environment) -> Measured:
     await backend.wait_for_outcomes(blocks)
     figures = {
         "delayed_results": sum(len(block.tenants) for block in delayed),
-        "rejected_blocks": sum(not block.tenants for block in backend.blocks.values()),
         "recovery_seconds": round(recovery_seconds),
         "peak_queues": max(queue_counts),
         "cleanup_seconds": round(time.monotonic() - ended_at),

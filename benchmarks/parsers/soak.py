@@ -36,6 +36,7 @@ async def soak(environment: Environment, seconds: int) -> Measured:
         "seconds": round(elapsed),
         "results": len(latencies),
         "lost_results": lost,
+        "rejected_blocks": sum(not block.tenants for block in blocks),
         "failed_results": sum(len(block.errors) for block in blocks),
         "duplicate_results": backend.duplicates,
         "latency_ms": percentiles(latencies),

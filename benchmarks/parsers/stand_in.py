@@ -1,7 +1,7 @@
 """Runs the local platform with one stand-in for all of its functions' pods, which would not fit on a machine.
 
 The stand-in responds at the gateway's address. It uses the Python wrapper's own code for its responses and
-invocation records, and logs a line for each event. The platform therefore has the same work as with real pods.
+invocation records, and logs a line for each event. The platform therefore works as it does with real pods.
 """
 
 import bisect
