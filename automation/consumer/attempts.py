@@ -105,7 +105,8 @@ class Attempts:
     async def _is_unsubscribed(self, reply: AmqpMessage) -> bool:
         """Return whether a reply is known to have no receiver, as is usual."""
         routes, system = self._config.routes, self._replica.system
-        if self._config.is_draining or messages.is_structured_message(reply):
+        is_outcome = reply.routing_key in routes.service_types
+        if is_outcome or self._config.is_draining or messages.is_structured_message(reply):
             return False
         attributes = messages.event_attributes(reply)
         if [destination.route for destination in routes.destinations(attributes)] != [CUSTOM_EVENTS]:

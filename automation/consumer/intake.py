@@ -36,6 +36,12 @@ _FAST_WAIT_SECONDS: Final = 3.0
 Passing through a backlog takes CPU time that the subscriber's deliveries need during overload. Moving events
 is also faster than delivering them, so after an outage, most would otherwise overflow.
 """
+_BURST_SHARE: Final = 0.5
+_BURST_WAIT_SECONDS: Final = 0.5
+"""The outcomes of a shared event arrive together. While that share is free, they wait this long for a slot.
+
+Passing through the backlog would take RabbitMQ more time than their callbacks take.
+"""
 MAX_TRANSIT_BYTES: Final = 16 * 2**20
 """Reading pauses while this much is neither being delivered nor stored in another queue."""
 _BACKLOG_FULL: Final = HttpResponse(429, {}, OVERFLOW_RESPONSE)
@@ -160,11 +166,11 @@ class Intake:
         slots, name = self._deliveries.slots, target.subscriber.name
         if slots.try_acquire(name, target.limit):
             return True
-        if not self._may_wait(received, name):
+        if not (seconds := self._choose_wait_seconds(received, target)):
             return False
         self._waiting_count += 1
         try:
-            async with asyncio.timeout(_FAST_WAIT_SECONDS):
+            async with asyncio.timeout(seconds):
                 await slots.acquire(name, target.limit)
         except TimeoutError:
             return False
@@ -172,13 +178,19 @@ class Intake:
             self._waiting_count -= 1
         return True
 
-    def _may_wait(self, received: Received, subscriber: str) -> bool:
-        config, backlog = self._replica.config, self._replica.backlogs.by_name.get(subscriber)
-        is_fast = self._deliveries.slots.releases_per_second(subscriber) >= _FAST_PER_SECOND
-        if not (backlog and is_fast) or len(received.message.body) > large_payloads.SHORT_BYTES:
-            return False
+    def _choose_wait_seconds(self, received: Received, target: Target) -> float:
+        config, subscriber = self._replica.config, target.subscriber
+        if len(received.message.body) > large_payloads.SHORT_BYTES:
+            return 0
+        backlog = self._replica.backlogs.by_name.get(subscriber.name)
+        if not (backlog and (backlog.events or backlog.is_full)):
+            is_shared = target.destination.outcome_tenant is not None and not subscriber.is_isolated
+            held = self._direct_counts[received.queue] + self._waiting_count
+            return _BURST_WAIT_SECONDS if is_shared and held < _BURST_SHARE * config.prefetch else 0
+        is_fast = self._deliveries.slots.releases_per_second(subscriber.name) >= _FAST_PER_SECOND
         is_long = backlog.size_bytes > _LONG_BACKLOG_SHARE * config.backlog_bytes
-        return backlog.is_full or (is_long and self._waiting_count < _WAITING_SHARE * config.prefetch)
+        has_room = backlog.is_full or (is_long and self._waiting_count < _WAITING_SHARE * config.prefetch)
+        return _FAST_WAIT_SECONDS if is_fast and has_room else 0
 
     async def _defer(self, received: Received, target: Target) -> bool:
         """Move an event towards its backlog. Return False if that has no room."""

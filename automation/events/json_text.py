@@ -10,11 +10,13 @@ class JsonText(bytes):
 
 
 EMPTY_LIST: Final = JsonText(b"[]")
+_ENCODER: Final = json.JSONEncoder(separators=(",", ":"))
+"""With options, `json.dumps` creates one for each call."""
 
 
 def to_json_text(value: Any) -> JsonText:
     """Return a value as compact text."""
-    return JsonText(json.dumps(value, separators=(",", ":")).encode())
+    return JsonText(_ENCODER.encode(value).encode())
 
 
 def to_unescaped_json_text(value: Any) -> JsonText:

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import functools
 import hmac
 import threading
 import time
@@ -111,10 +112,14 @@ class SigningSink(HttpSink):
     def _read_keys(self) -> list[bytes]:
         """Read the file each time, so that a new key needs no restart."""
         with contextlib.suppress(OSError, UnicodeError, BadLine):
-            lines = self._key_file.read_text().splitlines() if self._key_file else []
-            if keys := [key for line in lines if (key := signature_key(line.strip()))]:
+            if self._key_file and (keys := _parse_keys(self._key_file.read_bytes())):
                 return keys
         raise DependencyUnavailable("cannot sign the callback: outcomeCallbackKey is missing or invalid")
+
+
+@functools.lru_cache(maxsize=1)
+def _parse_keys(content: bytes) -> list[bytes]:
+    return [key for line in content.decode().splitlines() if (key := signature_key(line.strip()))]
 
 
 class FailFastSink(HttpSink):
