@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.events.configuration import EMPTY_CONFIGURATION, ENV_PREFIX, Configuration, SecretVariable
-from automation.functions.state import Deployment, FunctionState
+from automation.functions.state import Deployment, FunctionState, Rollout
 
 Credential = tuple[str, ...]
 """A kind of authentication, followed by a literal value or by the name and key of a Secret."""
@@ -131,6 +131,27 @@ def routable(state: FunctionState) -> tuple[Deployment, ...]:
         return ()
     if rollout is None or rollout.has_arrived:
         return (newest,)
+    targets = _list_targets(state, rollout, newest)
+    return targets and (*targets, *_list_replaced(state, rollout.stable))
+
+
+def _list_replaced(state: FunctionState, stable: int) -> list[Deployment]:
+    """Return the deployments that keep their traffic until Knative has applied the new Route.
+
+    That takes a moment, or lasts while the Route names a failed revision. Only a ready deployment proves it.
+    A public prebuilt image gets no traffic before it is ready.
+    """
+    last_ready = max((each.number for each in state.deployments if each.ready_at), default=0)
+    return [
+        each
+        for each in state.previous
+        if each.number >= max(last_ready, stable)
+        and (each.configuration.public is None or each.content_hash or each.ready_at)
+    ]
+
+
+def _list_targets(state: FunctionState, rollout: Rollout, newest: Deployment) -> tuple[Deployment, ...]:
+    """Return the deployments that the Route of an unfinished rollout may refer to."""
     stable = state.find_deployment(rollout.stable)
     if rollout.stable_revision and (stable is None or stable.revision != rollout.stable_revision):
         is_recovering = stable is newest  # see `rollouts.after_interruption`

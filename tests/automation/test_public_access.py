@@ -8,7 +8,7 @@ from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
 from automation.events.model import FunctionPromote
 from automation.functions import public_access
-from automation.functions.inputs import RolloutObserved
+from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.state import Rollout
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
@@ -61,7 +61,7 @@ class Site(World):
     @property
     def traffic(self):
         targets = self.cluster.the("Service")["spec"].get("traffic", [{"percent": 100}])
-        return {one.get("revisionName", "latest"): one["percent"] for one in targets if one["percent"]}
+        return {one.get("revisionName", "latest"): one["percent"] for one in targets if one.get("percent")}
 
     @property
     def token_variable(self):
@@ -337,3 +337,46 @@ def test_wrapper_is_outdated_until_next_build(configuration, is_outdated, site):
     site.complete(started)
     site.settle()
     assert not public_access.has_outdated_wrapper(site.recorded)
+
+
+# A deployment that Knative may have switched to, although the record does not say so.
+
+CANARY = RolloutPolicy(steps=(10,))
+
+
+@cases(at_once=None, canary=CANARY)
+def test_address_stays_closed_while_a_replaced_private_revision_may_serve(policy, site):
+    site.run(ANONYMOUS)
+    site.configure(PRIVATE)
+    site.configure(replace(ANONYMOUS, max_scale=3, rollout=policy))
+    assert not site.is_open
+    site.configure(replace(ANONYMOUS, max_scale=4, rollout=policy))
+    assert not site.is_open
+    site.settle()
+    assert site.is_open
+
+
+def test_address_stays_closed_while_a_private_canary_may_serve(site):
+    site.run(ANONYMOUS)
+    site.configure(replace(PRIVATE, rollout=CANARY))
+    site.settle()
+    site.configure(replace(ANONYMOUS, max_scale=3, rollout=CANARY))
+    assert not site.is_open
+    site.settle()
+    assert site.is_open
+    site.configure(replace(ANONYMOUS, max_scale=4, rollout=CANARY))
+    assert site.is_open
+
+
+@cases(True, False)
+def test_address_stays_closed_until_an_unblocked_route_has_left_a_private_revision(is_stable_private, site):
+    site.run(PRIVATE if is_stable_private else ANONYMOUS)
+    site.configure(replace(PRIVATE, max_scale=2))
+    site.configure(ANONYMOUS)
+    blocked = BlockedRoute(failed_revision="lambda-00001", ready_revision="lambda-00003", percent=0)
+    site.automation.process_observation(
+        site.function, RolloutObserved(number=3, ready=False, blocked=blocked)
+    )
+    assert (site.traffic, site.is_open) == ({"latest": 100}, False)
+    site.settle()
+    assert site.is_open
