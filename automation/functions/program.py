@@ -375,16 +375,16 @@ def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -
 def _list_retained(state: FunctionState) -> tuple[tuple[int, str], ...]:
     """Return the revisions that Knative must not collect, although they may have no traffic.
 
-    Durable runs finish on theirs. While errors are watched, an automatic rollback returns to the stable one.
+    Durable runs finish on theirs. The stable one is needed until the rollout ends: Knative moves the traffic
+    before the record says so, and a canary or an automatic rollback returns to the recorded revision.
     """
-    rollout, watched = state.rollout, 0
+    rollout, stable = state.rollout, set[int]()
     if rollout and rollout.percent == 100 and rollout.stable_revision:
-        limit = rollout.policy.failures
-        watched = (rollout.watch or rollout).stable if limit and limit.watch_seconds else 0
+        stable = {rollout.stable, (rollout.watch or rollout).stable}
     return tuple(
         (each.number, each.revision)
         for each in state.deployments
-        if each.is_tagged or (each.number == watched and each.revision and each is not state.deployment)
+        if each.is_tagged or (each.number in stable and each.revision and each is not state.deployment)
     )
 
 

@@ -390,10 +390,11 @@ def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> Blocke
         for target in status.get("traffic") or ()
         if target["revisionName"] == newest
     )
-    return (
-        BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(percentages))
-        if failed
-        else None
+    if not failed:
+        return None
+    is_missing = "not found" in routes["message"]
+    return BlockedRoute(
+        failed_revision=failed, ready_revision=newest, percent=sum(percentages), is_missing=is_missing
     )
 
 

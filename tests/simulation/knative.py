@@ -71,6 +71,8 @@ class Knative:
         self.traffic = {}
         """Percentage by revision, oldest revision first."""
         self.tagged = {}
+        self.deleted = set()
+        """Revisions that no longer exist. Knative collects them as with `knativeInactiveRevisions: 0`."""
         self.invoked = set()
         """Revisions that have handled invocations."""
         self._seen = None, None, 0
@@ -128,7 +130,7 @@ class Knative:
         is_ready = {
             name: not has(revision.pod, "crash")
             for name, revision in self.revisions.items()
-            if revision.started_at <= now
+            if revision.started_at <= now and name not in self.deleted
         }
         latest = max((name for name in is_ready if is_ready[name]), default="")
         traffic = service["spec"].get("traffic", [{"percent": 100}])
@@ -141,6 +143,9 @@ class Knative:
                 percentages[name] += target.get("percent", 0)
             self.traffic = {name: percent for name, percent in sorted(percentages.items()) if percent}
             self.tagged = {target["tag"]: name for name, target in targets if "tag" in target}
+        self.deleted |= is_ready.keys() - {latest, newest, *self.traffic, *(name for name, _ in targets)}
+        missing = next((name for name, _ in targets if name in self.deleted), "")
+        message = f'Revision "{missing}" referenced in traffic not found.'
         created = {True: "True", False: "False", None: "Unknown"}[is_ready.get(newest)]
         condition = {"type": "ConfigurationsReady", "status": created}
         if newest in is_ready:
@@ -153,6 +158,7 @@ class Knative:
             "conditions": [
                 condition,
                 {"type": "Ready", "status": created if is_routed or created != "True" else "False"},
+                *([{"type": "RoutesReady", "status": "False", "message": message}] if missing else []),
             ],
         }
         if service.get("status") != status:

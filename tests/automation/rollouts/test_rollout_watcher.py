@@ -420,7 +420,7 @@ def test_replacement_of_canary_keeps_its_minimum_replicas(knative):
         knative.deploy(tag, min_scale=2, **settings)
         knative.round()
     knative.round()
-    assert (knative.tag, knative.world.recorded.rollout, knative.rested) == ("c", None, [])
+    assert (knative.tag, knative.world.recorded.rollout, knative.rested) == ("c", None, [{"fn-1"}])
 
 
 def test_revision_regains_traffic_after_unrecorded_rollback(knative):
