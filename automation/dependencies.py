@@ -220,7 +220,13 @@ class Dependencies:
         )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.poll_pods = self.pod_poller or self.pod_logs.pods
-        self.capacity = CapacityMonitor(self.poll_pods, self.services.list_rejected_revisions)
+        self.capacity = CapacityMonitor(
+            self.poll_pods,
+            self.services.list_rejected_revisions,
+            self.services.list_quotas,
+            self.services.annotate_revision,
+            system,
+        )
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)

@@ -3,6 +3,7 @@
 Neither is a fault of the function's code. Deliveries, invocations, rollouts and statuses use this definition.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 
 from automation.events.model import FunctionId
@@ -15,6 +16,7 @@ from automation.functions.pod_status import (
     unschedulable_reason,
 )
 from automation.functions.shortages import QUOTA_FULL, Shortage
+from kn_common.kubernetes_client.pod_resources import parse_quantity
 
 
 def find_shortage(pods: Iterable[Json] = (), rejection: str = "") -> Shortage | None:
@@ -35,13 +37,37 @@ def read_revision_shortage(revision: Json) -> Shortage | None:
     return find_shortage(rejection=available.get("message", ""))
 
 
-def assess_capacity(pods: Sequence[Json], revisions: Iterable[Json]) -> dict[FunctionId, Shortage]:
-    """Return the functions that wait, from the pods of all functions and the Revisions with rejected pods."""
-    instances = [
+def has_room(revision: Json, quotas: Iterable[Json]) -> bool:
+    """Return whether the quota that rejected a Revision's pod is gone, or would admit it now."""
+    shortage = read_revision_shortage(revision)
+    if not (shortage and (rejection := re.match(r"(\S+), requested: (\S+),", shortage.quota))):
+        return False
+    quota: Json = next((each for each in quotas if each["metadata"]["name"] == rejection[1]), {})
+    hard, used = (quota.get("status", {}).get(part, {}) for part in ("hard", "used"))
+    return all(
+        round(parse_quantity(hard[name]) - parse_quantity(used.get(name, 0)), 3) >= parse_quantity(amount)
+        for name, amount in re.findall(r"([^,=]+)=([^,]+)", rejection[2])
+        if name in hard
+    )
+
+
+def find_starting_revisions(pods: Iterable[Json]) -> set[str]:
+    """Return the names of the Revisions that have a pod that may become ready."""
+    live = (pod for pod in _select_instances(pods) if pod["status"].get("phase") != "Failed")
+    return {pod["metadata"]["labels"][REVISION_LABEL] for pod in live if not is_ready(pod)}
+
+
+def _select_instances(pods: Iterable[Json]) -> list[Json]:
+    return [
         pod
         for pod in pods
         if REVISION_LABEL in pod["metadata"]["labels"] and "deletionTimestamp" not in pod["metadata"]
     ]
+
+
+def assess_capacity(pods: Sequence[Json], revisions: Iterable[Json]) -> dict[FunctionId, Shortage]:
+    """Return the functions that wait, from the pods of all functions and the Revisions with rejected pods."""
+    instances = _select_instances(pods)
     candidates = [
         *((pod, find_shortage([pod])) for pod in instances),
         *((revision, read_revision_shortage(revision)) for revision in revisions),

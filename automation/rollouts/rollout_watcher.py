@@ -68,6 +68,12 @@ class ServiceObserver(Protocol):
     def list_rejected_revisions(self) -> Sequence[Json]:
         """Return the Revisions of all functions whose pods cannot be created. Not thread-safe."""
 
+    def list_quotas(self) -> Sequence[Json]:
+        """Return the namespace's ResourceQuotas."""
+
+    def annotate_revision(self, name: str, annotations: Mapping[str, str]) -> None:
+        """Set annotations of a Revision, if it exists."""
+
     def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
         """Let revisions scale to zero while they receive no requests."""
 

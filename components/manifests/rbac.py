@@ -42,7 +42,7 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         _rule("batch", ["cronjobs"], verbs),
         # RBAC cannot select names by prefix. `admission_policies.secret_policy` does, but only for writes.
         _rule("", ["secrets"], ["create", "patch", "delete"]),
-        _rule("", ["events"], ["list"]),
+        _rule("", ["events", "resourcequotas"], ["list"]),
         # It restarts containers, and evicts Jobs. `admission_policies.pod_policy` restricts both.
         _rule("", ["pods"], ["list", "watch", "patch", "delete"]),
         _rule("", ["pods/log"], ["get"]),

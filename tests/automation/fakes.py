@@ -224,6 +224,12 @@ class Services(Fake):
     def list_rejected_revisions(self):
         return []
 
+    def list_quotas(self):
+        return []
+
+    def annotate_revision(self, name, annotations):
+        pass
+
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 

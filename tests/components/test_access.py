@@ -182,7 +182,7 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
             - {{apiGroups: [batch], resources: [cronjobs], verbs: [{apply}]}}
             - {{apiGroups: [""], resources: [secrets], verbs: [create, patch, delete]}}
-            - {{apiGroups: [""], resources: [events], verbs: [list]}}
+            - {{apiGroups: [""], resources: [events, resourcequotas], verbs: [list]}}
             - {{apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}

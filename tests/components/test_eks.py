@@ -52,6 +52,7 @@ CORRECTIONS = {
 CLUSTER_OPERATOR = "rabbitmq-cluster-operator-Deployment/rabbitmq-system/rabbitmq-cluster-operator"
 CORRECTIONS_SINCE_0_5 = {
     "platform-image-job": "create-replacement",  # every release builds its image
+    "platform-access-service-role": "update",  # it lists ResourceQuotas
     "platform-service-deployment": "update",
     "platform-dead-letters-deployment": "update",
 }

@@ -31,6 +31,8 @@ def world(make):
     world.specify(image="registry.test/other:1", function=FUNCTION)
     world.ready(function=FUNCTION)
     world.parts.capacity.list_rejected_revisions = lambda: [define_revision()]
+    full = {"metadata": {"name": "operators-own"}, "status": {"hard": {"pods": "7"}, "used": {"pods": "7"}}}
+    world.parts.capacity.list_quotas = lambda: [full]
     world.parts.capacity.run_once()
     return world
 

@@ -2,7 +2,7 @@
 
 import contextlib
 import datetime
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
@@ -65,11 +65,17 @@ class KubernetesRollouts(NamespaceClient):
         with translate_errors(self._ERROR_PREFIX):
             return self._rejected.read()
 
+    def list_quotas(self) -> list[dict[str, Any]]:
+        return self._list(self._path("/api/v1", "resourcequotas"), "")
+
+    def annotate_revision(self, name: str, annotations: Mapping[str, str]) -> None:
+        self._patch(f"{self._revisions}/{name}", {"metadata": {"annotations": annotations}})
+
     def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
         for revision in self.list_revisions(function):
             name, annotations = revision["metadata"]["name"], revision["metadata"].get("annotations") or {}
             if name in revisions and annotations.get(MIN_SCALE, "0") != "0":
-                self._patch(f"{self._revisions}/{name}", {"metadata": {"annotations": {MIN_SCALE: "0"}}})
+                self.annotate_revision(name, {MIN_SCALE: "0"})
 
     def trigger(self, name: str) -> dict[str, Any] | None:
         return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))

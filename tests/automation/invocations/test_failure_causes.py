@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -38,7 +38,7 @@ class Cluster:
         self.pods, self.record = list(pods), AsyncMock()
         self.causes = FailureCauses(
             process_exits=ProcessExits(lambda _: self.pods),
-            capacity=CapacityMonitor(lambda _: self.pods, list),
+            capacity=CapacityMonitor(lambda _: self.pods, list, list, Mock()),
             get_state=AsyncMock(return_value=factories.running()),
             record=self.record,
             system=REAL,
