@@ -27,7 +27,7 @@ from tests.knative import cert_manager, kaniko, programs, rabbitmq
 from tests.knative.conftest import conda_prefix, prerequisites, pytest_itemcollected, server  # noqa: F401
 from tests.knative.installer import Installer
 from tests.knative_install import mirrors
-from tests.knative_install.fleet import CALLBACK_KEYS
+from tests.knative_install.fleet import CALLBACK_KEYS, QUEUE_PROXY_KEYS
 from tests.knative_install.workstation import Workstation
 from tests.node import servers
 from tests.node.images import ROOT, RUN_PREFIX, Builder, provide_python_archive
@@ -163,7 +163,7 @@ def workstation(prerequisites: None, tmp_path_factory: pytest.TempPathFactory) -
 
 @pytest.fixture(scope="session")
 def chosen_keys() -> dict[str, str]:
-    return {"eventingDelivery": "amqp", **CALLBACK_KEYS}
+    return {"eventingDelivery": "amqp", **CALLBACK_KEYS, **QUEUE_PROXY_KEYS}
 
 
 @pytest.fixture(scope="session")

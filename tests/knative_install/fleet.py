@@ -23,6 +23,7 @@ CALLBACK_KEYS = {
     "outcomeCallbackUri": f"http://{HOST_IP}:{_CALLBACK_PORT}/",
     "outcomeCallbackKey": "whsec_" + base64.b64encode(bytes(range(32))).decode(),
 }
+QUEUE_PROXY_KEYS = {"functionQueueProxyRequestsMillicores": "20", "functionQueueProxyRequestsMib": "48"}
 
 
 class Fleet:

@@ -1,5 +1,6 @@
 """Customers' functions with a new stack's defaults, and with Kubernetes' own scheduler, quotas and timers."""
 
+import contextlib
 import json
 import secrets
 import time
@@ -10,13 +11,15 @@ import pytest
 from components.manifests.containers import parse_millicores
 from kn_lambda import ClientError, Pending, Unavailable
 from tests.knative_install.conftest import DURABLE_SDK
-from tests.knative_install.fleet import SECONDS, Fleet
+from tests.knative_install.fleet import NAMESPACE, SECONDS, Fleet
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.knative
 
 WAITING = "WaitingForCapacity"
-INSTANCE_MILLICORES = 125
+INSTANCE_MILLICORES = 120
+QUOTA_BACKOFF_SECONDS = 170
+"""After rejections for this long, a ReplicaSet waits more than two minutes for its next attempt."""
 PARSER = """\
 import os
 import time
@@ -67,6 +70,34 @@ def deploy(fleet, tenant, name="parser", timeout=SECONDS, **spec):
 
 def publish(fleet, tenant, **data):
     return fleet.client.publish("block.mined", data, tenant=tenant).id
+
+
+def start_deployment(fleet, tenant, name="parser", **spec):
+    with contextlib.suppress(Pending):
+        deploy(fleet, tenant, name, timeout=0, **spec)
+
+
+def read_traffic(fleet, tenant):
+    """Return the percentages that Knative has applied, by the VERSION of each revision that exists."""
+    versions = {
+        revision["metadata"]["name"]: variable["value"]
+        for revision in fleet.list_objects("revisions", tenant)
+        for variable in revision["spec"]["containers"][0]["env"]
+        if variable["name"] == "VERSION"
+    }
+    targets = fleet.list_objects("routes", tenant)[0]["status"]["traffic"]
+    return [(versions.get(each["revisionName"]), each["percent"]) for each in targets if each.get("percent")]
+
+
+def await_canary(fleet, tenant, stable):
+    """Wait for a split of 90 to 10. Until then, the canary must never have more."""
+
+    def read():
+        traffic = read_traffic(fleet, tenant)
+        assert sum(percent for version, percent in traffic if version == "canary") <= 10
+        return traffic
+
+    eventually(read, SECONDS, until=lambda traffic: traffic in [[(v, 90), ("canary", 10)] for v in stable])
 
 
 def define_placeholder(fleet, instances):
@@ -132,6 +163,110 @@ def test_events_and_rollouts_wait_for_a_full_quota(fleet, tenant):
 
     assert fleet.await_outcomes(event)[0]["succeeded"]
     assert fleet.client.wait(changed, pending.value.id).revision == 2
+
+
+def test_waiting_functions_get_pods_once_a_quota_has_room(fleet, tenant):
+    first = deploy(fleet, tenant, "first", on=[])
+    fleet.client.delete(first)  # A rollback then creates a first revision without a build, which needs a pod.
+    cold = deploy(fleet, tenant, timeoutSeconds=1)
+    warm = deploy(fleet, tenant, "warm", on=[], scaling={"minReplicas": 2})
+
+    def replace_quota(old, new):
+        fleet.kubectl("create", "quota", new, "--hard=pods=0")
+        eventually(lambda: '"used"' in fleet.kubectl("get", "quota", new, "-ojson"), 60)
+        fleet.kubectl("delete", "quota", old, "--ignore-not-found")
+        eventually(lambda: old not in fleet.read_conditions().get(WAITING, ""), 30)
+
+    def await_rejections(quota):
+        def count():
+            revisions = fleet.list_objects("revisions", tenant)
+            return sum(f"exceeded quota: {quota}," in json.dumps(each["status"]) for each in revisions)
+
+        eventually(count, 120, until=lambda found: found == 3)
+
+    try:
+        replace_quota("quota-0", "quota-1")
+        pods = {pod["metadata"]["labels"]["parser-id"]: pod for pod in fleet.list_instances(tenant)}
+        fleet.kubectl("delete", "pods", "--now", *(pod["metadata"]["name"] for pod in pods.values()))
+        event = publish(fleet, tenant)
+        with contextlib.suppress(Pending):
+            fleet.client.rollback(first, timeout=0)
+        await_rejections("quota-1")
+        # Two retries fail, so the one that succeeds must wake a ReplicaSet that exists.
+        for old, new in (("quota-1", "quota-2"), ("quota-2", "quota-3")):
+            replace_quota(old, new)
+            await_rejections(new)
+        time.sleep(QUOTA_BACKOFF_SECONDS)
+        assert len(fleet.list_objects("replicasets", tenant)) <= 3 * 3
+
+        fleet.kubectl("patch", "quota", "quota-3", '--patch={"spec": {"hard": {"pods": "1000"}}}')
+
+        eventually(lambda: len(fleet.list_instances(tenant)) >= 4, 120)
+        assert fleet.await_outcomes(event)[0]["succeeded"]
+        eventually(lambda: not any(map(fleet.read_conditions, (cold, warm, first))), 120)
+        assert WAITING not in fleet.read_conditions()
+    finally:
+        fleet.kubectl("delete", "quota", "quota-1", "quota-2", "quota-3", "--ignore-not-found")
+
+
+def test_canary_keeps_its_share_just_after_another_deployment(fleet, tenant):
+    name = deploy(fleet, tenant, env={"VERSION": "1"})
+    (configuration,) = fleet.list_objects("configurations", tenant)
+    path = f"/apis/serving.knative.dev/v1/namespaces/{NAMESPACE}/configurations/"
+    path += configuration["metadata"]["name"]
+
+    start_deployment(fleet, tenant, env={"VERSION": "2"})
+    deadline, ready = time.monotonic() + SECONDS, configuration["status"]["latestReadyRevisionName"]
+    while fleet.server.call(path)["status"]["latestReadyRevisionName"] == ready:
+        assert time.monotonic() < deadline
+        time.sleep(0.05)  # The control plane records the switch within half a second.
+    start_deployment(fleet, tenant, env={"VERSION": "canary"}, rollout={"percent": 10})
+
+    await_canary(fleet, tenant, stable="12")
+    assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
+
+
+def test_deleted_stable_revision_of_a_canary_is_created_again(fleet, tenant):
+    name = deploy(fleet, tenant, env={"VERSION": "1"})
+    (stable,) = fleet.list_objects("revisions", tenant)
+    start_deployment(fleet, tenant, env={"VERSION": "canary"}, rollout={"percent": 10})
+    await_canary(fleet, tenant, stable="1")
+
+    fleet.kubectl("delete", "revision", stable["metadata"]["name"])
+
+    await_canary(fleet, tenant, stable="1")
+    assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
+
+
+def test_function_that_is_deployed_again_is_reached_at_its_new_address(fleet, tenant):
+    for version in "12":
+        name = deploy(fleet, tenant, env={"VERSION": version})
+
+        assert fleet.client.invoke(name, {}) == version
+        assert fleet.await_outcomes(publish(fleet, tenant), seconds=60)[0]["result"] == version
+
+        fleet.client.delete(name)
+        eventually(lambda: not fleet.list_objects("ksvc,services", tenant), 120)
+
+
+@pytest.mark.parametrize("program", ["knative-lambda-builder", "knative-lambda-consumer"])
+def test_names_of_services_are_resolved_without_search_domains(fleet, program):
+    pods = json.loads(fleet.kubectl("get", "pods", "-ojson"))["items"]
+    configurations = [pod["spec"]["dnsConfig"] for pod in pods if pod["metadata"]["name"].startswith(program)]
+
+    assert configurations
+    assert all({"name": "ndots", "value": "4"} in each["options"] for each in configurations)
+
+
+def test_stack_keys_set_the_requests_of_queue_proxy(fleet, tenant):
+    deploy(fleet, tenant, scaling={"minReplicas": 1})
+
+    (pod,) = fleet.list_instances(tenant)
+    (proxy,) = (each for each in pod["spec"]["containers"] if each["name"] == "queue-proxy")
+    assert proxy["resources"] == {
+        "requests": {"cpu": "20m", "memory": "48Mi"},
+        "limits": {"cpu": "500m", "memory": "128Mi"},
+    }
 
 
 @pytest.mark.parametrize("minutes", [2])
