@@ -183,14 +183,18 @@ class Intake:
         if len(received.message.body) > large_payloads.SHORT_BYTES:
             return 0
         backlog = self._replica.backlogs.by_name.get(subscriber.name)
-        if not (backlog and (backlog.events or backlog.is_full)):
-            is_shared = target.destination.outcome_tenant is not None and not subscriber.is_isolated
-            held = self._direct_counts[received.queue] + self._waiting_count
-            return _BURST_WAIT_SECONDS if is_shared and held < _BURST_SHARE * config.prefetch else 0
-        is_fast = self._deliveries.slots.releases_per_second(subscriber.name) >= _FAST_PER_SECOND
-        is_long = backlog.size_bytes > _LONG_BACKLOG_SHARE * config.backlog_bytes
-        has_room = backlog.is_full or (is_long and self._waiting_count < _WAITING_SHARE * config.prefetch)
-        return _FAST_WAIT_SECONDS if is_fast and has_room else 0
+        if backlog and self._deliveries.slots.releases_per_second(subscriber.name) >= _FAST_PER_SECOND:
+            is_long = backlog.size_bytes > _LONG_BACKLOG_SHARE * config.backlog_bytes
+            if backlog.is_full or (is_long and self._waiting_count < _WAITING_SHARE * config.prefetch):
+                return _FAST_WAIT_SECONDS
+        if (
+            target.destination.outcome_tenant is None
+            or subscriber.is_isolated
+            or (backlog and backlog.events)
+        ):
+            return 0
+        held = self._direct_counts[received.queue] + self._waiting_count
+        return _BURST_WAIT_SECONDS if held < _BURST_SHARE * config.prefetch else 0
 
     async def _defer(self, received: Received, target: Target) -> bool:
         """Move an event towards its backlog. Return False if that has no room."""
