@@ -17,7 +17,7 @@ from .clients import UNKNOWN_ADDRESS
 from .context import Context
 from .exchanges import Exchange
 from .function_urls import is_text
-from .handlers import Handler
+from .handlers import Handler, read_signature
 from .http11 import Request
 from .replies import quote
 from .secret_values import redact_secrets
@@ -72,7 +72,7 @@ class Application(Handler):
 def adapt_application(name: str, function: Callable[..., Any]) -> Application | None:
     """Wrap a WSGI or ASGI application as a handler. Return None for any other callable."""
     try:
-        parameters = inspect.signature(function).parameters
+        parameters = read_signature(function).parameters
     except (ValueError, TypeError):
         return None
     required = sum(

@@ -214,6 +214,17 @@ def _find_function(module: ModuleType, configured: str) -> tuple[str, Callable[.
     raise HandlerError(f"{module.__name__} defines no function; it appears to be a script: {_SIGNATURE_HINT}")
 
 
+def read_signature(function: Callable[..., Any]) -> "inspect.Signature":
+    """Return a signature without resolving its annotations, which may be valid only for type checkers."""
+    import inspect
+
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(function, annotation_format=Format.STRING)
+    return inspect.signature(function)
+
+
 def _takes_context(function: Callable[..., Any], name: str) -> bool:
     if isinstance(function, FunctionType) and not vars(function) and not function.__defaults__:
         code = function.__code__
@@ -230,7 +241,7 @@ def _takes_context(function: Callable[..., Any], name: str) -> bool:
             f"{name} is a generator; return the whole result instead of yielding it: {_SIGNATURE_HINT}"
         )
     try:
-        parameters = list(inspect.signature(function).parameters.values())
+        parameters = list(read_signature(function).parameters.values())
     except (ValueError, TypeError) as error:
         raise HandlerError(
             f"cannot inspect the signature of {name}; wrap it in a function: {_SIGNATURE_HINT}"

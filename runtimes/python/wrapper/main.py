@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from . import handlers, import_times, logs, printed_lines, records, shutdown
 from .http11 import Request, Response
 from .kept_calls import InvocationRecorder, read_recording_settings
-from .main_thread import MainThread
+from .main_thread import MainThread, provide_event_loop
 from .public_requests import Guard
 from .routes import App
 from .server import Connection, Limits, Server
@@ -46,6 +46,7 @@ def main() -> int:
         if records.sender:  # Otherwise no control plane reads the log.
             printed_lines.install()
         logs.instrument_threads()
+        provide_event_loop()
         # These must be set up before the function's code opens a connection.
         recorder, replayer = _create_recorder(settings), _create_replayer()
         _enter_project(wrapper_folder, code)

@@ -6,8 +6,10 @@ standalone program. The handoff increases the wrapper's overhead by 50%, so othe
 
 import collections
 import os
+import sys
 import threading
 from collections.abc import Callable
+from typing import Any
 
 from . import logs
 
@@ -74,3 +76,39 @@ class MainThread:
         except BaseException as error:  # A signal handler can raise at any time.
             logs.log_background_error(None, "a signal handler", error)
         return True
+
+
+def provide_event_loop() -> None:
+    """Make `asyncio.get_event_loop()` create the main thread's loop whenever that thread has none.
+
+    Python raises an error instead since 3.14, and in any version after `asyncio.run`. Importing asyncio would
+    double the startup time, so it is patched only once the function imports it.
+    """
+    if "asyncio" in sys.modules:
+        _patch_loop_policy()
+    else:
+        sys.meta_path.insert(0, _AsyncioWatcher())
+
+
+class _AsyncioWatcher:
+    """An import hook that finds nothing. It waits for the last module that asyncio imports."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> None:
+        if name == "asyncio.unix_events":
+            _patch_loop_policy()
+
+
+def _patch_loop_policy() -> None:
+    """Patch the policy, because asyncio's C code also asks it for the loop, as in `asyncio.Future()`."""
+    events = vars(sys.modules["asyncio.events"])
+    policy = events.get("_BaseDefaultEventLoopPolicy") or events.get("BaseDefaultEventLoopPolicy")
+    if policy is None:  # Policies are deprecated, so a later Python may lack them.
+        return
+    get_loop = policy.get_event_loop
+
+    def get_or_create_loop(self: Any) -> Any:
+        if self._local._loop is None and threading.current_thread() is threading.main_thread():
+            self.set_event_loop(self.new_event_loop())
+        return get_loop(self)
+
+    policy.get_event_loop = get_or_create_loop
