@@ -215,14 +215,18 @@ def _find_function(module: ModuleType, configured: str) -> tuple[str, Callable[.
 
 
 def read_signature(function: Callable[..., Any]) -> "inspect.Signature":
-    """Return a signature without resolving its annotations, which may be valid only for type checkers."""
+    """Return a signature without its annotations, which may be valid only for type checkers.
+
+    Since Python 3.14, `inspect` evaluates them. Even as strings, some fail, such as `"A" | None`.
+    """
     import inspect
 
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return inspect.signature(function, annotation_format=Format.STRING)
-    return inspect.signature(function)
+    get_annotations = inspect.get_annotations
+    inspect.get_annotations = lambda *_, **__: {}
+    try:
+        return inspect.signature(function)
+    finally:
+        inspect.get_annotations = get_annotations
 
 
 def _takes_context(function: Callable[..., Any], name: str) -> bool:

@@ -14,6 +14,7 @@ PARSER = """
 const [kept, Kept] = [fetch, Request];
 class Mine extends Response { get mine() { return true; } }
 const thrown = async (work) => { try { await work(); } catch (error) { return error.name; } };
+const viaProxy = (it) => thrown(() => new Proxy(it, {}).text());
 const changed = (it) => (it.body, it.headers.set('x-a', 'new'), it.headers.delete('x-b'), it);
 const typed = (type) => ({ headers: { 'content-type': type } });
 exports.fetch = async (request) => {
@@ -44,7 +45,8 @@ def do(shared):
         ("[request instanceof Request, request.constructor === Kept]", [True, True]),
         ("[method, pathname, request.redirect, request.signal.aborted]", ["PUT", "/b", "follow", False]),
         ("request.json()", {"tea": "grün"}),
-        ("new Proxy(request, {}).text()", BODY),
+        # Since Node.js 24, the native class rejects a proxy.
+        ("await viaProxy(request) === await viaProxy(new Kept(origin, { method, body: 'a' }))", True),
         ("await request.text(), [request.bodyUsed, await thrown(() => request.text())]", [True, "TypeError"]),
         ("[await request.clone().text(), request.bodyUsed, await request.text()]", [BODY, False, BODY]),
         ("[await new Response(request.body).text(), await thrown(() => request.json())]", USED),

@@ -100,6 +100,69 @@ def test_undetected_handler_fails_once_then_moves(run, code):
     assert function.send(18).result == [17, 18]
 
 
+WORK = "async def work(): return 42\n"
+RUN_WORK = "asyncio.get_event_loop().run_until_complete(work())"
+
+
+@pytest.mark.parametrize("limit", ["1", "10"])
+@pytest.mark.parametrize(
+    "code",
+    [
+        f"import asyncio\nresult = {RUN_WORK}\ndef handler(event): return result",
+        f"def handler(event):\n  import asyncio\n  return {RUN_WORK}",
+        f"import asyncio\nasyncio.run(work())\ndef handler(event): return {RUN_WORK}",
+        f"import asyncio\ndef handler(event): return asyncio.run(work()) and {RUN_WORK}",
+        "import asyncio\nfuture = asyncio.Future()\nfuture.set_result(42)\n"
+        "def handler(event): return asyncio.get_event_loop().run_until_complete(future)",
+    ],
+    ids=["at import", "late import", "run at import", "run in handler", "future"],
+)
+def test_main_thread_has_event_loop(run, code, limit):
+    function = run(WORK + code, MAX_CONCURRENCY=limit)
+    assert [function.send({}).result for _ in range(2)] == [42, 42]
+
+
+def test_main_thread_has_event_loop_if_asyncio_is_preloaded(functions):
+    files = {
+        "site-packages/preload.pth": "import asyncio",
+        "parser.py": f"import asyncio\n{WORK}def handler(event): return {RUN_WORK}",
+    }
+    assert functions.run("python", files).send({}).result == 42
+
+
+def test_plain_handler_starts_without_asyncio(run):
+    assert run("import sys\ndef handler(event): return 'asyncio' in sys.modules").send({}).result is False
+
+
+ANNOTATED = """
+import functools, os, sys
+def traced(function): return functools.wraps(function)(lambda *values: function(*values))
+# Before 3.14, annotations are lazy only on request.
+exec(("from __future__ import annotations\\n" if sys.version_info < (3, 14) else "") + {!r})
+"""
+
+
+@pytest.mark.parametrize("handler", ["parser.handler", "web:parser.handler"])
+@pytest.mark.parametrize(
+    "code",
+    [
+        "def handler(event: Event, context: Context | None = None) -> Result: return 42",
+        "@traced\ndef handler(event: os.Absent, context: 'Context' | None): return 42",
+        "class Parser:\n  def __call__(self, event: Event[int]): return 42\nhandler = Parser()",
+        "def parse(result: Result, event: Event): return result\nhandler = functools.partial(parse, 42)",
+        "async def handler(event: Event, *rest: Context): return 42",
+    ],
+    ids=["default", "decorator", "object", "partial", "async"],
+)
+def test_annotations_are_not_resolved(run, code, handler):
+    assert run(ANNOTATED.format(code), HANDLER=handler).send({}).status == 200
+
+
+def test_annotations_of_application_are_not_resolved(run):
+    code = "def app(environ: Environ, start: Start):\n  start('200 OK', [])\n  return [b'tea']"
+    assert run(ANNOTATED.format(code), HANDLER="web:parser:app").request("GET", "/").body == b"tea"
+
+
 def test_sqlite_thread_error_suggests_remedy(run):
     top = "import functools, sqlite3\nstore = functools.cache(sqlite3.connect)\n"
     function = run(top + "def handler(event): return store(':memory:').execute('select 1').fetchone()")
@@ -125,6 +188,8 @@ def pool():
 def rest():
     for _ in range(400):  # Python hears late of a signal that comes just before a sleep
         time.sleep(0.05)
+        # This runs pending handlers. If a thread has forked, Python 3.14 does not do so by itself.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [])
 
 def terminate():
     child = processes.Process(target=rest)
@@ -172,6 +237,19 @@ def test_child_process_exit_does_not_stop_instance(run, limit, results):
     assert ("told" in function.lines) == ("own()" in results)
     messages = [record["message"] for record in function.records()]
     assert (messages.count("the event was handled"), messages[-1]) == (10 * len(results), "stopped")
+
+
+POOL = """
+import concurrent.futures
+def double(n): return 2 * n
+def handler(numbers):
+    with concurrent.futures.ProcessPoolExecutor(1) as pool:
+        return list(pool.map(double, numbers))
+"""
+
+
+def test_process_pool_works_with_default_start_method(run):
+    assert run(POOL).send([1, 2]).result == [2, 4]
 
 
 def test_signals_work_from_any_thread(run):
