@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 
+from automation.source.language_versions import DEFAULTS
 from local.emulator.eventing.messages import decode
 from tests.runtimes import versions
 from tests.runtimes.python.wrapper_process import Function
@@ -50,6 +51,7 @@ class Functions(contextlib.ExitStack):
             elif isinstance(code, Path):
                 function = runtime.start_folder(code, env)
             elif language == "python":
+                env = {"PATH": runtime.search_path, **env}
                 function = Function(self._folders.mktemp("code"), code, env, runtime.command[0])
             else:
                 function = runtime.start_folder(write(self._folders.mktemp("code"), code), env)
@@ -131,8 +133,9 @@ def go_module(folder, source, *requirements):
 
 @pytest.fixture(scope="session")
 def runtimes(tmp_path_factory):
-    """All runtimes by language, in the versions that RUNTIMES asks for."""
-    return toolchains(tmp_path_factory.mktemp("runtimes"), os.environ.get("RUNTIMES", "").split())
+    """All runtimes by language, in the versions of RUNTIMES, or else the default ones, where installed."""
+    installed = ["".join(default) for default in DEFAULTS.items() if versions.is_installed(*default)]
+    return toolchains(tmp_path_factory.mktemp("runtimes"), installed + os.environ.get("RUNTIMES", "").split())
 
 
 @pytest.fixture

@@ -17,6 +17,7 @@ import itertools
 import json
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
@@ -104,8 +105,8 @@ class Simulator:
             self._command, self._folder = [runtime.build_test(_FOLDER / "go/simulator_test.go")], None
             return
         self._folder = runtime.lay_out(PARSERS / runtime.language / "timed")
-        if runtime.language == "python":  # in this interpreter, because the virtual clock imports pytest
-            self._command = [sys.executable, "-m", "tests.runtimes.python.simulator"]
+        if runtime.language == "python":
+            self._command = [runtime.command[0], "-m", "tests.runtimes.python.simulator"]
         else:
             self._command = [runtime.command[0], "--no-warnings", _FOLDER / "nodejs/simulator.js"]
 
@@ -139,7 +140,8 @@ class Simulator:
         self._process = self._process or subprocess.Popen(
             self._command,
             cwd=self._folder,
-            env=environment() | {"PYTHONPATH": str(ROOT)},
+            # The virtual clock imports pytest, which another version of Python does not have.
+            env=environment() | {"PYTHONPATH": f"{ROOT}:{sysconfig.get_path('purelib')}"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

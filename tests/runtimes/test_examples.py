@@ -1,11 +1,12 @@
 """Tests the examples and the manual's handlers, and every supported language version.
 
-`make demo` runs the examples with dependencies. Other tests use the versions on the PATH, or those in
-`RUNTIMES="python3.13 nodejs24 go1.27" pytest tests/runtimes`.
+`make demo` runs the examples with dependencies. Other tests use the versions in RUNTIMES; see the fixture
+`runtimes`.
 """
 
 import contextlib
 import json
+import os
 import re
 
 import pytest
@@ -15,7 +16,7 @@ from local.deploy import find_mismatches
 from tests.runtimes.conftest import by_language
 from tests.runtimes.process import EVENT, INVALID, JSON
 from tests.runtimes.toolchains import ROOT, toolchains
-from tests.runtimes.versions import Missing
+from tests.runtimes.versions import Missing, is_installed, parse_names
 
 
 @by_language("name", python=[["hello"], ["async-fanout"]], nodejs=[["hello-nodejs"]], go=[["hello-go"]])
@@ -36,6 +37,29 @@ def test_documented_handlers_behave_alike(run, fence, ending):
     assert function.send({"order": "17"}).result == {"order": "17", "sender": "network.notifi.acme"}
     assert function.send({}).failure == INVALID
     assert function.wait_for_record(message="order seen", order="17")["cloudevent"]["id"] == "e-1"
+
+
+PYTHON_VERSIONS = """
+import subprocess, sys
+def handler(event): return [sys.version, subprocess.getoutput("python -V").removeprefix("Python ")]
+"""
+NODEJS_VERSIONS = """
+const { execSync } = require('node:child_process');
+exports.handler = () => [process.versions.node, execSync('node -v').toString().slice(1)];
+"""
+
+
+@by_language("files", python=[[{"parser.py": PYTHON_VERSIONS}]], nodejs=[[{"parser.js": NODEJS_VERSIONS}]])
+def test_functions_and_their_commands_use_selected_version(run, language, files):
+    version = parse_names(["default", *os.environ.get("RUNTIMES", "").split()])[language]
+    if not is_installed(language, version):
+        pytest.skip(f"{language} {version} is not installed")
+    assert [text.startswith(f"{version}.") for text in run(files).send({}).result] == [True, True]
+
+
+def test_misspelled_runtime_is_rejected():
+    with pytest.raises(ValueError, match="unknown runtime 'node24'"):
+        parse_names(["default", "node24"])
 
 
 @pytest.mark.long

@@ -5,7 +5,6 @@ import fcntl
 import functools
 import hashlib
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -92,7 +91,14 @@ class Interpreted:
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder."""
-        return FunctionProcess(self.command, self.lay_out(source), env)
+        return FunctionProcess(self.command, self.lay_out(source), {"PATH": self.search_path, **env})
+
+    @property
+    def search_path(self) -> str:
+        """The PATH on which a start command finds the selected version as `python` or `node`."""
+        if self.command[0] in (sys.executable, "node"):
+            return os.environ["PATH"]
+        return os.pathsep.join((str(Path(self.command[0]).resolve().parent), os.environ["PATH"]))
 
     def lay_out(self, source: Path) -> Path:
         """Return a folder with the wrapper and a copy of this code."""
@@ -234,9 +240,9 @@ def _delete_unused_builds() -> None:
 def toolchains(work: Path, names: Collection[str] = ()) -> dict[str, Interpreted | Compiled]:
     """Return all runtimes by language, with the folders of the interpreted ones in `work`.
 
-    `names`, such as python3.13, ask for other versions than those on the PATH. Raises Missing.
+    `names`, such as `python3.13` or `default`, ask for other versions than those on the PATH. Raises Missing.
     """
-    requested = {found[1]: found[2] for name in names if (found := re.fullmatch(r"([a-z]+)(\d.*)", name))}
+    requested = versions.parse_names(names)
     python = versions.python(requested["python"]) if "python" in requested else sys.executable
     node = versions.node(requested["nodejs"]) if "nodejs" in requested else "node"
     return {

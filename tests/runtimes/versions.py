@@ -1,8 +1,8 @@
 """Finds or installs the language versions that functions are built on.
 
-Node.js is installed once with npm and cached between runs. The installed Go downloads other Go versions.
-Python is searched on the PATH and in pyenv. As a program, this module prints the Python versions that it
-does not find.
+Python is searched on the PATH and in pyenv. Node.js is searched on the PATH, also under names such as
+`node24`, or else installed once with npm. The installed Go downloads other Go versions. As a program, this
+module prints the versions that `.ci/install-tools` must install.
 """
 
 import contextlib
@@ -12,10 +12,16 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from automation.source.language_versions import END_OF_LIFE
+from automation.source.language_versions import DEFAULTS, END_OF_LIFE
+
+VERSION_SETS = {
+    "default": DEFAULTS,
+    "oldest": {language: next(iter(END_OF_LIFE[language])) for language in DEFAULTS},
+}
+"""Names that stand for one version of Python and one of Node.js."""
 
 _TIMEOUT_SECONDS = 200
 
@@ -24,21 +30,52 @@ class Missing(Exception):
     """A version is not available. The message says why."""
 
 
+def parse_names(names: Iterable[str]) -> dict[str, str]:
+    """Return the versions by language for names such as `python3.13` or `default`. A later name wins."""
+    selected = {}
+    for name in names:
+        if name in VERSION_SETS:
+            selected |= VERSION_SETS[name]
+        elif match := re.fullmatch(r"(python|nodejs|go)(\d[\d.]*)", name):
+            selected[match[1]] = match[2]
+        else:
+            raise ValueError(f"unknown runtime {name!r}; use default, oldest, or a name such as python3.13")
+    return selected
+
+
+def is_installed(language: str, version: str) -> bool:
+    """Return whether a version of Python or Node.js is available without a download."""
+    return (_find_python if language == "python" else _find_node)(version) is not None
+
+
 def python(version: str) -> str:
     """Return the interpreter of a version such as 3.13. Raises Missing."""
+    if path := _find_python(version):
+        return path
+    raise Missing(f"python{version} is neither on the PATH nor pyenv's")
+
+
+def _find_python(version: str) -> str | None:
     installed = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv") / "versions"
     pyenv_paths = sorted(installed.glob(f"{version}.*/bin/python{version}"))
     for path in (shutil.which(f"python{version}"), *pyenv_paths):
         if path and subprocess.run([path, "-c", ""], capture_output=True, check=False).returncode == 0:
             return str(path)
-    raise Missing(f"python{version} is neither on the PATH nor pyenv's")
+    return None
+
+
+def _find_node(version: str) -> str | None:
+    for path in filter(None, map(shutil.which, ("node", f"node{version}"))):
+        with contextlib.suppress(Missing):  # A version manager's shim can fail.
+            if _output_of([path, "--version"]).startswith(f"v{version}."):
+                return path
+    return None
 
 
 def node(version: str) -> str:
     """Return the program of a version such as 24. Raises Missing."""
-    on_path = shutil.which("node")
-    if on_path and _output_of([on_path, "--version"]).startswith(f"v{version}."):
-        return on_path
+    if path := _find_node(version):
+        return path
     machine = {"x86_64": "x64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     package = f"node-{platform.system().lower()}-{machine}"
     return str(packages(f"{package}@{version}") / "node_modules" / package / "bin" / "node")
@@ -101,8 +138,11 @@ def _output_of(command: Sequence[str], **env: str) -> str:
 
 
 if __name__ == "__main__":
-    for supported in END_OF_LIFE["python"]:
-        try:
-            python(supported)
-        except Missing:
-            print(supported)  # noqa: T201
+    needed = {
+        "python": END_OF_LIFE["python"],
+        "nodejs": sorted({selected["nodejs"] for selected in VERSION_SETS.values()}),
+    }
+    for language, supported in needed.items():
+        for version in supported:
+            if not is_installed(language, version):
+                print(f"{language}={version}")  # noqa: T201
