@@ -4,6 +4,7 @@ All diagnoses of why a function does not work come from here. For builds, `monit
 the build pod.
 """
 
+import contextlib
 import datetime
 import json
 import re
@@ -35,8 +36,10 @@ _OUT_OF_MEMORY: Final = re.compile("heap out of memory|runtime: out of memory")
 """What V8 and Go print when they run out of memory, which may be before the kernel kills them."""
 _FATAL: Final = re.compile("^(?:fatal error|fatal python error|panic): .+", re.IGNORECASE | re.MULTILINE)
 """First lines of long reports by V8, Go and Python."""
-_CRITICAL: Final = re.compile('"level":"critical".*"logger":"wrapper"')
-"""The last line of a runtime that cannot start."""
+_CRITICAL: Final = re.compile(r'.*(\{(?:"timestamp":"[^"]*",)?"level":"critical".*"logger":"wrapper".*)')
+"""The last record of a runtime that cannot start. The function's unfinished line may precede it."""
+_CHILD_EXIT: Final = "exited with status"
+"""What that record says about a program that the runtime has started."""
 _INVOCATION_FAILED_MESSAGE: Final = "the event was not handled"
 """What the wrapper logs for a failed invocation, including one that crashed the previous process."""
 _MAX_MESSAGE_CHARACTERS: Final = 300
@@ -188,8 +191,8 @@ def last_termination(container: Json) -> Json:
 
 def start_failure(container: Json) -> str:
     """Return why a runtime failed to start. Empty if it has started or may still start."""
-    log = clean(last_termination(container).get("message") or "").rstrip()
-    return _last_error_line(log) if _CRITICAL.search(log.rpartition("\n")[2]) else ""
+    log = last_termination(container).get("message") or ""
+    return _last_error_line(log) if _find_critical_message(log) else ""
 
 
 def _crash_reason(pod: Json) -> tuple[str, bool]:
@@ -212,7 +215,7 @@ def _describe_termination(pod: Json, termination: Json) -> tuple[str, str]:
     Kubernetes keeps the end of its log, because Knative sets `terminationMessagePolicy:
     FallbackToLogsOnError`.
     """
-    code, log = int(termination["exitCode"]), clean(remove_invocations(termination.get("message") or ""))
+    code, log = int(termination["exitCode"]), termination.get("message") or ""
     if termination.get("reason") == "OOMKilled" or _OUT_OF_MEMORY.search(log):
         return f"out of memory{_memory_limit_note(pod)}; raise spec.resources.limits.memory", ""
     cause = f"exit code {code}"
@@ -235,10 +238,29 @@ def _memory_limit_note(pod: Json) -> str:
     return f" (limit {limit})" if limit else ""
 
 
-def _last_error_line(log: str) -> str:
+def _find_critical_message(log: str) -> str:
+    """Return the reason that a runtime gave for its exit, or "".
+
+    It searches the raw log, because cleaning could mask the record as the rest of a line such as `token: `.
+    """
+    for match in filter(None, map(_CRITICAL.match, reversed(log.split("\n")))):
+        with contextlib.suppress(ValueError, KeyError, RecursionError):  # It is part of another record.
+            return _shorten(clean(str(json.loads(match[1])["message"])))
+    return ""
+
+
+def _shorten(message: str) -> str:
+    return message.strip()[:_MAX_MESSAGE_CHARACTERS].encode("utf-8", "replace").decode()
+
+
+def _last_error_line(raw_log: str) -> str:
     """Return the line that explains the exit, ignoring the wrapper's reports on invocations."""
-    if match := _FATAL.search(log):
-        return match[0][:_MAX_MESSAGE_CHARACTERS]
+    reason, log = _find_critical_message(raw_log), clean(remove_invocations(raw_log))
+    # A program's own report of its crash says more than its exit status.
+    if (not reason or _CHILD_EXIT in reason) and (match := _FATAL.search(log)):
+        return _shorten(match[0])
+    if reason:
+        return reason
     for line in reversed([line for line in log.splitlines() if not line.endswith(INVOCATION_RECORD_SUFFIX)]):
         try:
             entry = json.loads(line)
@@ -250,5 +272,5 @@ def _last_error_line(log: str) -> str:
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             message = line
         if message.strip():
-            return message.strip()[:_MAX_MESSAGE_CHARACTERS].encode("utf-8", "replace").decode()
+            return _shorten(message)
     return ""

@@ -7,8 +7,11 @@
 const MAX_UNFINISHED_CHARACTERS = 256 * 1024; // a line is ended when it reaches this length
 const SAFE_ID = /^[\w.:-]{1,64}$/; // an event's sender can choose the ID; with any other, the output is unchanged
 
+const printingCalls = new Set(); // running invocations that have printed
+
 /** Patch the standard streams when they are first used. `current` returns the running invocation, if any. */
 function install(current) {
+  process.on('exit', () => printingCalls.forEach(end));
   for (const name of ['stdout', 'stderr']) {
     const descriptor = Object.getOwnPropertyDescriptor(process, name);
     const get = () => {
@@ -27,6 +30,7 @@ function patch(stream, current) {
     // A timer or a connection that outlives its invocation may work for other ones.
     if (!call?.done || !isText) return write(text, ...options);
     call.unfinishedLines ??= new Map();
+    printingCalls.add(call);
     const start = call.unfinishedLines.get(stream)?.text ?? '';
     const lines = text.split('\n');
     lines[0] = start + lines[0];
@@ -43,6 +47,7 @@ function end(call) {
     if (text) write(addId(text, call.context.invocationId));
   }
   call.unfinishedLines = null;
+  printingCalls.delete(call);
 }
 
 function addId(text, invocationId) {

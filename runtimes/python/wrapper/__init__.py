@@ -8,7 +8,7 @@ Modules with the same name have the same job in all languages.
 Modules, lowest layer first:
 - HTTP: `limits`, `http11` (parser), `body_encodings`, `pending_connections`, `server` (sockets and threads).
 - Input: `settings`, `events` (CloudEvents decoding), `context` (the handler's second argument).
-- Logging: `own_loggers`, `logs`.
+- Logging: `own_loggers`, `printed_lines`, `logs`.
 - Handlers: `call_failures` (error classes) with `transient_errors` and `secret_values`,
   `handlers` (loading), `mixed_events` (the
   legacy first argument).

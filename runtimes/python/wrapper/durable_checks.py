@@ -6,7 +6,6 @@ checkpoints are discarded. Code outside of steps runs, as in every invocation.
 
 import dataclasses
 import functools
-import logging
 import os
 import sys
 from collections.abc import Mapping
@@ -16,6 +15,7 @@ from importlib import import_module
 from types import SimpleNamespace
 from typing import Any
 
+from . import own_loggers
 from .context import Context
 from .durable_calls import InvocationReporter
 from .handlers import Handler
@@ -101,9 +101,7 @@ def _find_sdk_wrapper(function: Any) -> Any:
 @functools.cache
 def _silence_replay_logs() -> None:
     """Suppress the logs of replays, which would be mistaken for the run's."""
-    # This logger is unaffected when the function configures `logging`.
-    wrapper_root = logging.getLogger("wrapper").parent
-    for handler in {*logging.root.handlers, *(wrapper_root.handlers if wrapper_root else ())}:
+    for handler in own_loggers.list_handlers():
         handler.addFilter(lambda _: not _replays.get())
 
 

@@ -248,6 +248,7 @@ class Invoker:
 
     def _time_out(self, task: "_Task", responded: threading.Event) -> None:
         task.cancel()
+        printed_lines.flush(task.context)
         failure = call_failures.timed_out(self._timeout_seconds)
         if task.hurried:
             seconds = task.context.deadline - task.began

@@ -1,8 +1,8 @@
 """Structured logs on standard output: one JSON object per line, with the invocation's IDs.
 
-This applies to everything that goes through `logging`, including the function's own loggers. If the function
-reconfigures `logging`, it applies only to `context.logger` and the wrapper. Printed output stays on its own
-lines; see `printed_lines.py`.
+This applies to everything that goes through `logging`. The function can choose another format or other
+handlers for its own loggers, but not for `context.logger` and the wrapper; see `own_loggers.py`. Printed
+output stays on its own lines; see `printed_lines.py`.
 """
 
 import atexit
@@ -21,7 +21,7 @@ from collections.abc import Mapping
 from json.encoder import encode_basestring as quoted
 from typing import Any
 
-from . import own_loggers
+from . import own_loggers, printed_lines
 from .context import Context, current, current_invocation
 from .secret_values import redact_secrets
 from .settings import Settings
@@ -32,6 +32,8 @@ _TRACE_FIELDS = ("trace_id", "span_id", "trace_flags")
 """Fields that are added if the invocation has a trace."""
 _TOKEN = re.compile(r"(CheckpointToken\W{1,12})[\w%+/=]{40,}")
 """A checkpoint token allows writes to its durable run. AWS SDK errors include it in URLs."""
+_LEVEL_NAMES = {number: logging.getLevelName(number) for number in range(10, 60, 10)}
+"""The standard names. Code renames levels with `addLevelName`, often to add colors."""
 _log = logging.getLogger("wrapper")
 _success_fields = ""
 """The constant fields of every successful invocation's line, as JSON."""
@@ -51,7 +53,7 @@ class JsonFormatter(logging.Formatter):
         """Return the line, without a line ending."""
         fields: dict[str, Any] = {
             "timestamp": _timestamp(record.created),
-            "level": record.levelname.lower(),
+            "level": _LEVEL_NAMES.get(record.levelno, record.levelname).lower(),
             "message": _message(record),
             "logger": record.name,
             **self._fixed,
@@ -71,8 +73,7 @@ class JsonFormatter(logging.Formatter):
         reserved = (*fields, *_TRACE_FIELDS) if context else fields
         for name, value in extra.items():
             fields[f"{name}_" if name in reserved else name] = value
-        line = _dump(fields)
-        return _TOKEN.sub(r"\1hidden", line) if "CheckpointToken" in line else line
+        return _hide_tokens(_dump(fields))
 
 
 class LineWriter:
@@ -142,19 +143,61 @@ class LineHandler(logging.Handler):
             self.handleError(record)
 
 
+class RootHandler(LineHandler):
+    """The root logger's handler. Code for AWS Lambda often sets a formatter on it."""
+
+    def __init__(self, json_formatter: JsonFormatter) -> None:
+        super().__init__()
+        self.formatter = self._json_formatter = json_formatter
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Write the record, unless its logger does."""
+        if record.name not in own_loggers.NAMES:
+            super().emit(record)
+
+    def format(self, record: logging.LogRecord) -> str:
+        """Return the function's format, redacted and with the ID that printed lines have, or else JSON."""
+        if self.formatter not in (None, self._json_formatter):
+            with contextlib.suppress(Exception):
+                formatted, context = super().format(_with_request_id(record)), current_invocation()
+                if text := _hide_tokens(redact_secrets(formatted)).rstrip("\n"):
+                    return printed_lines.add_id(text, context) if context else text
+        return self._json_formatter.format(record)
+
+
+def _with_request_id(record: logging.LogRecord) -> logging.LogRecord:
+    """Return a copy of a record with AWS Lambda's field `aws_request_id`, unless it has its own."""
+    context = current_invocation()
+    return own_loggers.copy_record(record, aws_request_id=context.invocation_id if context else "")
+
+
+def _supply_request_id_to_formats() -> None:
+    """Let the formats of the function's own handlers name `aws_request_id`, without changing records."""
+    format_message = logging.Formatter.formatMessage
+
+    def format_with_fallback(formatter: logging.Formatter, record: logging.LogRecord) -> str:
+        try:
+            return format_message(formatter, record)
+        except ValueError:  # The record lacks a field.
+            return format_message(formatter, _with_request_id(record))
+
+    logging.Formatter.formatMessage = format_with_fallback  # type: ignore[method-assign, assignment]
+
+
 def configure(settings: Settings) -> None:
     """Send all logging at the configured level to standard output, and line-buffer prints."""
     global _success_fields
     service = {"name": settings.function_name, "namespace": settings.function_namespace}
     fixed = {"service": service, "third_party_id": settings.third_party_id, "parser_id": settings.parser_id}
     _success_fields = _dump({"message": "the event was handled", "logger": "wrapper", **fixed})[1:-1]
-    handler = LineHandler()
-    handler.setFormatter(JsonFormatter(fixed))
+    own_handler, root_handler = LineHandler(), RootHandler(JsonFormatter(fixed))
+    own_handler.setFormatter(JsonFormatter(fixed))
+    _supply_request_id_to_formats()
     logging.raiseExceptions = False
     root = logging.getLogger()
-    root.handlers[:] = [handler]
+    root.handlers[:] = [root_handler]
     root.setLevel(settings.log_level.upper())
-    own_loggers.protect(handler, root.level)
+    own_loggers.protect(own_handler, root_handler, root.level)
     atexit.register(flush)
     if hasattr(sys.stdout, "reconfigure"):
         sys.stdout.reconfigure(line_buffering=True, write_through=False)
@@ -232,9 +275,14 @@ def _instrument_pools(pools: Any) -> None:
 
 
 def flush() -> None:
-    """Write the buffered lines."""
+    """Write the buffered lines, and unfinished printed ones, before the process exits."""
     with contextlib.suppress(OSError):
         output.flush()
+    printed_lines.flush()
+
+
+def _hide_tokens(text: str) -> str:
+    return _TOKEN.sub(r"\1hidden", text) if "CheckpointToken" in text else text
 
 
 def _message(record: logging.LogRecord) -> str:

@@ -238,8 +238,9 @@ def _create_verifier(settings: Settings) -> "InvocationVerifier | LocalReplayVer
 
 
 def _log_startup_failure(message: str, error: BaseException) -> None:
-    if not logging.getLogger().handlers:
+    if _log.parent is logging.root:  # Invalid settings have prevented the configuration.
         logs.configure(Settings(function_name="", function_namespace=""))
+    logs.flush()  # Kubernetes keeps only the end of the log, so the reason must come last.
     cause = error.__cause__
     if cause is not None:
         _log.debug("cause of the startup failure", exc_info=(type(cause), cause, cause.__traceback__))

@@ -1,24 +1,36 @@
-"""Keeps `context.logger` and the wrapper's loggers working if the function configures `logging`.
+"""Keeps `context.logger` and the wrapper's loggers working, however the function configures `logging`.
 
-Such configuration usually removes the root logger's handlers and disables existing loggers.
+These loggers write through a handler that is attached to no logger, so the function's configuration does not
+reach it. The function's own handlers still get their records.
 """
 
+import contextlib
+import functools
 import logging
 import sys
 from typing import Any
 
-_NAMES = ("function", "wrapper", "wrapper.handlers", "wrapper.server")
+from .secret_values import redact_secrets
+
+_FUNCTION = "function"
+NAMES = (_FUNCTION, "wrapper", "wrapper.handlers", "wrapper.server")
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
-_RESERVED = "reserved"
+_RESERVED = "_reserved_extra"
 """Record attribute for the `extra` values whose names `logging` reserves."""
 
 
-def protect(handler: logging.Handler, level: int) -> None:
-    """Pin these loggers to this handler and level, even if the root logger is reconfigured."""
-    for name in _NAMES:
+def protect(own_handler: logging.Handler, root_handler: logging.Handler, level: int) -> None:
+    """Make these loggers write all records of at least this level to `own_handler`."""
+    for name in NAMES:
         logger = logging.getLogger(name)
         logger.__class__ = _ProtectedLogger
-        logger.parent = _Root(handler, level)  # type: ignore[assignment]
+        logger.parent = _Root(own_handler, root_handler, level)  # type: ignore[assignment]
+
+
+def list_handlers() -> set[logging.Handler]:
+    """Return the handlers of these loggers and of the root logger."""
+    root: Any = logging.getLogger(_FUNCTION).parent
+    return {root.own_handler, *root.handlers, *logging.root.handlers}
 
 
 def extra_of(record: logging.LogRecord) -> dict[str, Any]:
@@ -27,23 +39,67 @@ def extra_of(record: logging.LogRecord) -> dict[str, Any]:
     return extra | extra.pop(_RESERVED) if _RESERVED in extra else extra
 
 
-class _ProtectedLogger(logging.Logger):
-    """A logger that cannot be disabled. `dictConfig` disables all existing loggers."""
+def copy_record(record: logging.LogRecord, **defaults: Any) -> logging.LogRecord:
+    """Return a copy of a record, with these values for the fields that it lacks."""
+    duplicate = object.__new__(type(record))
+    vars(duplicate).update(defaults | vars(record))
+    return duplicate
 
-    disabled = property(lambda _: False, lambda _, __: None)
+
+class _ProtectedLogger(logging.Logger):
+    """A logger whose records cannot be suppressed."""
+
+    parent: Any
+    disabled = property(lambda _: False, lambda _, __: None)  # `dictConfig` disables existing loggers.
 
     def isEnabledFor(self, level: int) -> bool:  # noqa: N802
-        """Return whether a level is logged, ignoring `logging.disable`."""
-        return level >= (self.level or self.parent.level)  # type: ignore[union-attr]
+        """Return whether a level is logged. The function can lower the threshold, but not raise it."""
+        return level >= self.parent.level or 0 < self.level <= level
 
     def makeRecord(self, *values: Any) -> logging.LogRecord:  # noqa: N802
-        """Accept `extra` fields with any name."""
+        """Accept `extra` fields with any name, and a record factory that fails."""
         *leading, extra, stack = values
-        if extra and not _STANDARD.isdisjoint(extra):
-            reserved = {name: value for name, value in extra.items() if name in _STANDARD}
-            extra = {name: value for name, value in extra.items() if name not in reserved}
-            extra[_RESERVED] = reserved
-        return super().makeRecord(*leading, extra, stack)  # type: ignore[call-arg]
+        record = None
+        if self.name == _FUNCTION:
+            with contextlib.suppress(Exception):
+                record = logging.getLogRecordFactory()(*leading, stack)
+        record = record or logging.LogRecord(*leading, stack)  # type: ignore[call-arg]
+        for name, value in dict(extra or {}).items():
+            fields = vars(record).setdefault(_RESERVED, {}) if name in _STANDARD else vars(record)
+            fields[name] = value
+        return record
+
+    def handle(self, record: logging.LogRecord) -> None:
+        """Write a record, and then pass it to the function's own handlers, which may fail."""
+        # The control plane parses the wrapper's records, so no filter may change those.
+        filterers = (self, self.parent.root_handler) if self.name == _FUNCTION else ()
+        self.parent.own_handler.handle(functools.reduce(_apply_filters, filterers, record))
+        with contextlib.suppress(Exception):
+            _redact(record)
+            super().handle(record)
+
+
+def _apply_filters(record: logging.LogRecord, filterer: logging.Filterer) -> logging.LogRecord:
+    """Return a record as filters change it, for example to mask personal data, even if they reject it."""
+    if filterer.filters:
+        record = copy_record(record)
+        with contextlib.suppress(Exception):
+            result: object = filterer.filter(record)  # Since Python 3.12, it can be a replacement.
+            if isinstance(result, logging.LogRecord):
+                return result
+    return record
+
+
+def _redact(record: logging.LogRecord) -> None:
+    """Remove secrets from a record for the function's own handlers. A record without any stays as it is."""
+    if record.levelno >= logging.WARNING:
+        message = record.getMessage()
+        if (redacted := redact_secrets(message)) != message:
+            record.msg, record.args = redacted, ()
+    if record.exc_info:
+        stack = logging.Formatter().formatException(record.exc_info)
+        if (redacted := redact_secrets(stack)) != stack:
+            record.exc_text = redacted
 
 
 class _Root:
@@ -51,8 +107,8 @@ class _Root:
 
     parent, propagate = None, False
 
-    def __init__(self, handler: logging.Handler, level: int) -> None:
-        self._handler, self._level = handler, level
+    def __init__(self, own_handler: logging.Handler, root_handler: logging.Handler, level: int) -> None:
+        self.own_handler, self.root_handler, self._level = own_handler, root_handler, level
 
     @property
     def handlers(self) -> list[logging.Handler]:
@@ -61,11 +117,11 @@ class _Root:
         Other console handlers are then omitted, to avoid duplicate output.
         """
         root_handlers = logging.root.handlers
-        if self._handler in root_handlers:
+        if self.root_handler in root_handlers:
             return root_handlers
         console_streams = (sys.stdout, sys.stderr)
         return [
-            self._handler,
+            self.root_handler,
             *(
                 handler
                 for handler in root_handlers
@@ -75,6 +131,5 @@ class _Root:
 
     @property
     def level(self) -> int:
-        """The root logger's level. After a reconfiguration, it is at most the original level."""
-        level = logging.root.level
-        return level if self._handler in logging.root.handlers else min(level, self._level)
+        """The root logger's level, but at most the original one."""
+        return min(logging.root.level, self._level)

@@ -40,11 +40,28 @@ def end(context: Context) -> None:
 
     Later output of its threads gets no ID, because a thread that lives on may work for other invocations.
     """
-    if unfinished := _unfinished_lines.get(context):
-        for stream in tuple(unfinished):
-            with contextlib.suppress(OSError, ValueError):
-                stream.write("\n")
+    if _unfinished_lines.get(context):
+        flush(context)
     _unfinished_lines.pop(context, None)
+
+
+def flush(context: Context | None = None) -> None:
+    """Write the unfinished lines of an invocation, or of all. They may show where a handler has stopped."""
+    for invocation in [context] if context else list(_unfinished_lines):
+        unfinished = _unfinished_lines.get(invocation, {})
+        for stream in tuple(unfinished):
+            # The handler may still be running, and end the line itself.
+            if buffer := unfinished.pop(stream, None):
+                with contextlib.suppress(OSError, ValueError):
+                    type(stream).write(stream, add_id(buffer.getvalue(), invocation) + "\n")
+    for standard_stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(Exception):  # The function can replace or close a stream.
+            standard_stream.flush()
+
+
+def add_id(text: str, context: Context) -> str:
+    """Add an invocation's ID to each line of a text."""
+    return "\n".join(_add_id_to_line(line, context.invocation_id) for line in text.split("\n"))
 
 
 def _patch(stream: TextIO) -> None:
@@ -65,16 +82,16 @@ def _patch(stream: TextIO) -> None:
             lines.append(rest)
         elif rest:
             unfinished.setdefault(stream, io.StringIO()).write(rest)
-        write("".join(_add_id(line, context.invocation_id) for line in lines))
+        write(add_id("\n".join(lines), context) + "\n")
         return len(text)
 
     stream.write = write_with_id  # type: ignore[method-assign]
 
 
-def _add_id(line: str, invocation_id: str) -> str:
+def _add_id_to_line(line: str, invocation_id: str) -> str:
     if not re.fullmatch(_SAFE_ID, invocation_id):
-        return f"{line}\n"
+        return line
     line = line.removesuffix("\r")  # After a carriage return, the ID would overwrite the line in a terminal.
     if line.startswith('{"') and line.endswith("}"):
-        return f'{line[:-1]},"kn_invocation":"{invocation_id}"}}\n'
-    return f"{line} kn_invocation={invocation_id}\n"
+        return f'{line[:-1]},"kn_invocation":"{invocation_id}"}}'
+    return f"{line} kn_invocation={invocation_id}"

@@ -10,7 +10,7 @@ import time
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from . import logs, records
+from . import logs, printed_lines, records
 
 if TYPE_CHECKING:
     from .routes import App
@@ -29,6 +29,7 @@ _log = logging.getLogger("wrapper")
 
 def exit_immediately(_signal: int, _frame: FrameType | None) -> None:
     """Handle SIGTERM during startup, when there is nothing to drain."""
+    printed_lines.flush()
     os._exit(0)
 
 
@@ -77,6 +78,7 @@ def exit_process(status: int) -> NoReturn:
     def force_exit() -> None:
         if threads_ended.wait(THREADS_SECONDS):
             time.sleep(HOOKS_SECONDS)
+        logs.flush()
         os._exit(status)
 
     threading.Thread(target=force_exit, daemon=True).start()
