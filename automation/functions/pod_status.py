@@ -216,7 +216,8 @@ def _describe_termination(pod: Json, termination: Json) -> tuple[str, str]:
     FallbackToLogsOnError`.
     """
     code, log = int(termination["exitCode"]), termination.get("message") or ""
-    if termination.get("reason") == "OOMKilled" or _OUT_OF_MEMORY.search(log):
+    reports_no_memory = code != _PERMANENT_FAILURE_EXIT_CODE and _OUT_OF_MEMORY.search(log)
+    if termination.get("reason") == "OOMKilled" or reports_no_memory:
         return f"out of memory{_memory_limit_note(pod)}; raise spec.resources.limits.memory", ""
     cause = f"exit code {code}"
     if code > 128 and code - 128 in set(signal.Signals):

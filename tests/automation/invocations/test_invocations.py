@@ -278,6 +278,7 @@ READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
     ([terminated_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
     ([terminated_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
     ([terminated_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
+    ([terminated_pod(78, "heap out of memory, retrying\nno tea")], "exit code 78: no tea"),
     ([terminated_pod(3, READY)], "exit code 3"),
     (
         [terminated_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")],
