@@ -9,6 +9,7 @@ from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer import messages
+from automation.consumer.crash_backoff import CrashBackoff
 from automation.consumer.function_responses import (
     add_outcome,
     await_restart,
@@ -42,11 +43,12 @@ _BATCH_BYTES: Final = 2**20
 class Attempts:
     """Posts events and publishes replies. Use it from one event loop only."""
 
-    def __init__(self, replica: Replica, http: HttpClient, outbox: Outbox) -> None:
+    def __init__(self, replica: Replica, http: HttpClient, outbox: Outbox, crashes: CrashBackoff) -> None:
         self._replica = replica
         self._config = replica.config
         self._http = http
         self._outbox = outbox
+        self._crashes = crashes
         self._routes_replies_at = 0.0
         self._large_batch = asyncio.Lock()
         """The largest events take turns, because `Memory` does not count their copies."""
@@ -62,7 +64,8 @@ class Attempts:
             response, functions = await self._find_subscribers(routable, message.body, destination)
             await self._start_subscribers(routable, functions, len(message.body))
             return response
-        response = await await_restart(partial(self._request, destination, headers, message.body))
+        send = partial(self._request, destination, headers, message.body)
+        response = await await_restart(send, lambda: self._crashes.record_refusal(destination.subscriber))
         if function := destination.function:
             response = reject_oversized(response)
         if not (response.is_success or (function and not is_retryable_status(response.status))):

@@ -16,7 +16,7 @@ from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 
 _MEMORY_POLL_SECONDS: Final = 0.02
-_LEADER_POLL_SECONDS: Final = 0.5
+_TURN_POLL_SECONDS: Final = 0.5
 _MAX_READS: Final = 64
 """The leader's requests share the connections, and wait behind the reads that are in progress."""
 
@@ -65,8 +65,8 @@ class BacklogReaders:
                 if subscriber.function:
                     target = await self._deliveries.resolve(routes.function_destination(subscriber.function))
                     limit = target.limit
-                    if target.needs_leader and not self._is_leader():
-                        await asyncio.sleep(_LEADER_POLL_SECONDS)
+                    if not limit or (target.needs_leader and not self._is_leader()):
+                        await asyncio.sleep(_TURN_POLL_SECONDS)
                         continue
                 await slots.acquire(subscriber.name, limit)
                 await self._start_next(subscriber)

@@ -12,6 +12,7 @@ from automation.consumer import backoff, messages
 from automation.consumer.attempts import Attempts
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.config import DEAD_LETTERED, DELIVERED
+from automation.consumer.crash_backoff import CrashBackoff
 from automation.consumer.function_responses import forbid_retries, has_found_no_instance, has_handler_failed
 from automation.consumer.function_settings import FunctionSettings, FunctionSettingsCache
 from automation.consumer.http_client import HttpClient, HttpResponse
@@ -24,10 +25,11 @@ from automation.consumer.routes import COMMANDS, SERVICE, Destination
 from automation.consumer.slots import Slots
 from automation.dead_letters.causes import MAX_OVERFLOW_RETRIES, is_retryable_status
 from automation.events.amqp_message import AmqpMessage
+from automation.invocations.gateway_errors import is_restarting
 from components.manifests.trigger import MAX_PARALLELISM
 
 _POSTPONE_STEP: Final = 3
-"""The step of the backoff for an event whose function has no known name, or no capacity."""
+"""The step of the backoff for an event whose function has no known name, no capacity, or keeps crashing."""
 _NO_SETTINGS: Final = FunctionSettings()
 
 
@@ -38,7 +40,7 @@ class Target(NamedTuple):
     subscriber: Subscriber
     settings: FunctionSettings = _NO_SETTINGS
     limit: int = MAX_PARALLELISM
-    """The concurrent deliveries of this replica."""
+    """The concurrent deliveries of this replica. It is 0 while a crashing function must get none."""
     needs_leader: bool = False
     """Whether the limit is too low to divide among the replicas, so that only the leader delivers."""
 
@@ -66,9 +68,10 @@ class Deliveries:
         self._config = replica.config
         self._http = HttpClient()
         self.outbox = Outbox(replica)
-        self.attempts = Attempts(replica, self._http, self.outbox)
-        self.settings = FunctionSettingsCache(self._http, replica.system)
         self.slots = Slots(replica.system.monotonic)
+        self._crashes = CrashBackoff(self.slots, replica.system)
+        self.attempts = Attempts(replica, self._http, self.outbox, self._crashes)
+        self.settings = FunctionSettingsCache(self._http, replica.system)
         self.memory = Memory()
 
     def close(self) -> None:
@@ -90,9 +93,10 @@ class Deliveries:
         if settings.durable:
             return Target(self._config.routes.durable_destination(destination), subscriber, settings)
         share = settings.concurrency // self.replicas
-        return Target(
-            destination, subscriber, settings, share or settings.concurrency, needs_leader=not share
-        )
+        limit = share or settings.concurrency
+        if self._crashes.is_active(subscriber.name):
+            limit = self._crashes.compute_limit(subscriber.name, settings.revision)
+        return Target(destination, subscriber, settings, limit, needs_leader=not share)
 
     async def skip(self, message: AmqpMessage, target: Target) -> bool:
         """Drop an event of a deleted function, or postpone it while its function's name is unknown.
@@ -117,17 +121,20 @@ class Deliveries:
 
     async def deliver(self, message: AmqpMessage, target: Target, slot: str) -> None:
         """Make one attempt with an acquired slot, record its outcome, and release the slot."""
-        destination, hold_seconds = target.destination, 0.0
-        progress = messages.read_progress(message, self._replica.system.time())
+        destination, hold_seconds, now = target.destination, 0.0, self._replica.system.time()
+        progress = messages.read_progress(message, now)
         self.memory.acquire(target.subscriber, len(message.body))
         try:
             response = await self.attempts.post(message, destination)
             if response.is_success:
+                self._crashes.reset(destination.subscriber)
                 if destination.outcome_tenant is not None:
                     self._replica.outcomes.record_success(destination.outcome_tenant)
                 self._count(destination, DELIVERED, progress)
                 return
             self.settings.expire(destination.settings_url)
+            if destination.function:
+                self._crashes.record_failure(destination.subscriber, response, now, progress.retries)
             if target.attempts == 1:
                 response = forbid_retries(response)
             retry = await self._plan_wait(target, response, progress)
@@ -165,12 +172,14 @@ class Deliveries:
         self._count(destination, DEAD_LETTERED, progress)
 
     async def _plan_wait(self, target: Target, response: HttpResponse, progress: Progress) -> _Retry | None:
-        """Return a retry that uses up no attempt, if the function waited for capacity during a delivery."""
+        """Return a retry that uses up no attempt, if the function waited for capacity or for a restart."""
         if not (target.destination.function and has_found_no_instance(response)):
             return None
+        wait = _Retry(progress.retries, _POSTPONE_STEP, holds_slot=True)
+        if is_restarting(response.status, response.body) and self._crashes.is_active(target.subscriber.name):
+            return wait
         current = await self.settings.refresh(target.destination.settings_url)
-        has_waited = target.settings.waits_for_capacity or current.waits_for_capacity
-        return _Retry(progress.retries, _POSTPONE_STEP, holds_slot=True) if has_waited else None
+        return wait if target.settings.waits_for_capacity or current.waits_for_capacity else None
 
     def _plan_retry(
         self, target: Target, response: HttpResponse, progress: Progress, slot: str

@@ -28,11 +28,13 @@ _MAX_PLAIN_RESULT_BYTES: Final = 64 * 1024
 """Larger bodies would block the event loop while they are parsed."""
 
 
-async def await_restart(send: Callable[[], Awaitable[HttpResponse]]) -> HttpResponse:
+async def await_restart(
+    send: Callable[[], Awaitable[HttpResponse]], should_stop: Callable[[], bool] = lambda: False
+) -> HttpResponse:
     """Repeat a request while its instance restarts, so that another event's crash uses up no attempt."""
     now = asyncio.get_running_loop().time
     deadline, response = now() + MAX_RESTART_SECONDS, await send()
-    while is_restarting(response.status, response.body) and now() < deadline:
+    while is_restarting(response.status, response.body) and now() < deadline and not should_stop():
         await asyncio.sleep(RESEND_SECONDS)
         response = await send()
     return response

@@ -166,7 +166,7 @@ class Intake:
         slots, name = self._deliveries.slots, target.subscriber.name
         if slots.try_acquire(name, target.limit):
             return True
-        if not (seconds := self._choose_wait_seconds(received, target)):
+        if not (target.limit and (seconds := self._choose_wait_seconds(received, target))):
             return False
         self._waiting_count += 1
         try:

@@ -31,6 +31,10 @@ class Slots:
         """Return how many subscribers whose names have a prefix hold a slot."""
         return sum(name.startswith(prefix) for name in self._used)
 
+    def is_busy(self, subscriber: str) -> bool:
+        """Return whether a subscriber holds a slot."""
+        return subscriber in self._used
+
     def try_acquire(self, subscriber: str, limit: int) -> bool:
         """Take a slot if one is free and no earlier event waits for it."""
         if self._used[subscriber] >= limit or subscriber in self._waiters:

@@ -66,7 +66,7 @@ async def test_simultaneous_responses_share_only_a_quick_decision_that_nothing_s
 ):
     http = Mock(request=Mock(side_effect=lambda *_: asyncio.sleep(seconds, HttpResponse(202, headers, b""))))
     config = DispatcherConfig(queue="events", routes=ROUTES, reply_exchange="replies")
-    attempts = Attempts(Replica(Mock(), config, Mock()), http, Mock())
+    attempts = Attempts(Replica(Mock(), config, Mock()), http, Mock(), Mock())
     events = (message(headers={"ce-type": SUCCESS, "ce-source": f"f{number}"}) for number in range(20))
 
     responses = await asyncio.gather(*(attempts.post(event, ROUTES.custom_events) for event in events))
