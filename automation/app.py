@@ -86,7 +86,7 @@ from automation.secret_rotation import SecretRotation
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.manager import StageManager
-from automation.status import schedules
+from automation.status import crash_loops, schedules
 from automation.status.backlogs import Backlogs, FunctionQueues
 from automation.status.failure_causes import FailureCauses
 from automation.status.live_status import LiveStatus
@@ -195,6 +195,13 @@ class Automation:
             system=system,
         )
         self.runs = Runs(deps.runs, system)
+        self.process_exits = ProcessExits(deps.poll_pods, system)
+        self.crash_loops = crash_loops.CrashLoops(
+            list_pods=deps.poll_pods,
+            process_exits=self.process_exits,
+            cursor=deps.task_cursor(crash_loops.TASK),
+            system=system,
+        )
         self.records = RecordReceiver(
             buffer=deps.history_buffer,
             history=deps.invocation_history,
@@ -203,6 +210,7 @@ class Automation:
             get_state=self._states.get_with_rollout,
             list_pods=deps.pod_logs.pods,
             identity=identity,
+            on_completion=self.crash_loops.record_completion,
             now=clock,
             system=system,
         )
@@ -222,7 +230,6 @@ class Automation:
         self._statistics = close_first(InvocationStatistics(deps.calls, system) if deps.calls else None)
 
         # Invocations.
-        self.process_exits = ProcessExits(deps.poll_pods, system)
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
         )
@@ -364,6 +371,7 @@ class Automation:
             durable=self.durable_runs,
             job_runs=deps.job_runs,
             process_exits=self.process_exits,
+            crash_loops=self.crash_loops,
             capacity=deps.capacity,
         )
         close_last(self.live_status)

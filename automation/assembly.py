@@ -87,7 +87,7 @@ from automation.runs.pods import PodIdentity
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stages import manager as stage_manager
-from automation.status import health_alerts, schedules
+from automation.status import crash_loops, health_alerts, schedules
 from automation.tenants import deletion, held_event_expiry, stored_data, suspension
 from components import naming
 from components.delivery_modes import AMQP
@@ -325,6 +325,7 @@ def create_health_alerts(automation: Automation, sink: GuardedSink) -> health_al
         summaries=deps.runs.summaries,
         count_dead_letters=automation.backlogs.count_dead_letters,
         schedules=automation.schedules,
+        crash_loops=automation.crash_loops,
         clock=deps.clock,
     )
 
@@ -393,7 +394,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     )
     index_repair = IndexRepair(deps.objects, deps.runs, clock, deps.renewals.is_rolling_update)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
-    restarts = ContainerRestarts(deps.poll_pods, deps.services.set_image, deps.system.now)
+    restarts = ContainerRestarts(
+        deps.poll_pods, deps.services.set_image, automation.crash_loops.is_crashing, deps.system.now
+    )
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
         PeriodicTask(
@@ -408,6 +411,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
+        PeriodicTask(crash_loops.TASK, automation.crash_loops.run_once, crash_loops.CHECK_SECONDS),
         PeriodicTask("container restarts", restarts.run_once, RESTART_CHECK_SECONDS),
         PeriodicTask(
             "logs of restarts",

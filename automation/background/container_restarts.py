@@ -24,7 +24,11 @@ from components.manifests.function import CONTAINER
 RESTART_CHECK_SECONDS: Final = 1.0
 MIN_START_INTERVAL: Final = datetime.timedelta(seconds=5)
 """Limits the load on a node if every event crashes a function."""
+CRASH_LOOP_START_INTERVAL: Final = datetime.timedelta(minutes=2)
+"""A new tag also resets the kubelet's delay. With its 10, 20, 40 and 80 seconds, the mean is one minute."""
 
+_BRIEF_RUNTIME: Final = datetime.timedelta(seconds=30)
+"""A process that runs longer needs no delay. That is the case once the consumer slows down its deliveries."""
 _BACKOFF_RESET: Final = datetime.timedelta(minutes=10)
 """After running for this long, a container is restarted at once."""
 _SERVER_CRASH: Final = "the function's server "
@@ -38,6 +42,7 @@ class ContainerRestarts:
 
     list_pods: Callable[[FunctionId | None], Sequence[Json]]
     set_image: Callable[[Json, str], bool]
+    is_crashing: Callable[[FunctionId], bool]
     now: Callable[[], datetime.datetime]
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
@@ -45,12 +50,12 @@ class ContainerRestarts:
         count = 0
         for pod in self.list_pods(None):
             with Isolated("failed to restart a container", kl_pod=pod["metadata"]["name"]):
-                if not should_stop() and (image := choose_restart_image(pod, self.now())):
+                if not should_stop() and (image := choose_restart_image(pod, self.now(), self.is_crashing)):
                     count += self.set_image(pod, image)
         return count
 
 
-def choose_restart_image(pod: Json, now: datetime.datetime) -> str:
+def choose_restart_image(pod: Json, now: datetime.datetime, is_crashing: Callable[[FunctionId], bool]) -> str:
     """Return the reference that restarts a pod's function now, or "" if the kubelet should decide."""
     container = pod_status.status_of_container(pod, CONTAINER)
     termination = pod_status.last_termination(container)
@@ -58,9 +63,11 @@ def choose_restart_image(pod: Json, now: datetime.datetime) -> str:
         return ""
     started_at = datetime.datetime.fromisoformat(termination["startedAt"])
     runtime = datetime.datetime.fromisoformat(termination["finishedAt"]) - started_at
-    if now - started_at < MIN_START_INTERVAL or runtime > _BACKOFF_RESET:
-        return ""
-    if not _has_served(pod, termination["startedAt"]) or _has_failed_to_start(container):
+    if runtime < _BRIEF_RUNTIME and is_crashing(FunctionId.from_labels(pod)):
+        is_due = now - started_at >= CRASH_LOOP_START_INTERVAL
+    else:
+        is_due = now - started_at >= MIN_START_INTERVAL and _has_served(pod, termination["startedAt"])
+    if not is_due or runtime > _BACKOFF_RESET or _has_failed_to_start(container):
         return ""
     current = next(each["image"] for each in pod["spec"]["containers"] if each["name"] == CONTAINER)
     # Knative leaves the tags of some registries unresolved.

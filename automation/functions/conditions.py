@@ -29,6 +29,7 @@ class Reason(enum.StrEnum):
     """Also applies to an environment."""
     CAPACITY = "WaitingForCapacity"
     """Also applies to an environment."""
+    CRASHING = "Crashing"
     UNDELIVERED = "EventsUndelivered"
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"

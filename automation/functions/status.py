@@ -25,6 +25,7 @@ from automation.functions.missed_work import (
     discard_conditions,
     schedule_conditions,
 )
+from automation.functions.pod_status import ProcessExit
 from automation.functions.remedies import (
     build_log_remedy,
     edit_code_remedy,
@@ -48,6 +49,7 @@ _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line
 _UNAVAILABLE: Final = (
     Reason.NODE_FAILED,
     Reason.CAPACITY,
+    Reason.CRASHING,
     Reason.UNDELIVERED,
     Reason.CALLS_FAILED,
     *ADDRESS_REASONS,
@@ -76,6 +78,8 @@ class Observed:
     """Whether its Knative Service is known not to exist."""
     failed_node: str = ""
     """The node whose failure has left the function without a ready instance."""
+    crash_loop: ProcessExit | None = None
+    """The last exit, if its process keeps exiting while no invocation completes."""
     shortage: Shortage | None = None
     backlog: Backlog | None = None
     dead_letters: DeadLetterReport = field(default_factory=DeadLetterReport)
@@ -372,6 +376,7 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             remedies=(Remedy(label="Check the environment", command="doctor", page="platform"),),
         )
     yield from shortage_conditions(observed.shortage)
+    yield from _crash_conditions(description, observed.crash_loop)
     if observed.is_missing:
         yield Condition(
             reason=Reason.UNDELIVERED,
@@ -422,6 +427,24 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             f"Revision {aborted['revision']} was aborted and rolled back to revision {aborted['restored']}"
         )
         yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
+
+
+def _crash_conditions(description: FunctionJson, last_exit: ProcessExit | None) -> Iterator[Condition]:
+    for entry in description["revisions"]:
+        if (
+            last_exit
+            and entry["knative_revision"] == last_exit.revision
+            and texts.traffic_percent(description, entry)
+        ):
+            log = Remedy(label="View logs", command=f"logs {function_name(description)}")
+            yield Condition(
+                reason=Reason.CRASHING,
+                title="The function keeps crashing",
+                cause=last_exit.why.partition(": ")[0],  # The rest is from its log, and may have masked data.
+                note="Until an invocation completes, it restarts about once a minute.",
+                remedies=(log, edit_code_remedy(description)),
+            )
+            return
 
 
 def _was_ready_before(description: FunctionJson, rollout: RolloutJson) -> bool:

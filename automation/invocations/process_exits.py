@@ -3,6 +3,7 @@
 import datetime
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from itertools import pairwise, takewhile
 from typing import Any, Final
 
 from automation.errors import (
@@ -84,6 +85,13 @@ class ProcessExits:
         """Return the number of known exits since a time. `name` is the function's Kubernetes name."""
         with self._lock:
             return sum(process_exit.at >= since for process_exit in self._exits.get(name, ()))
+
+    def list_consecutive(self, name: str, max_gap: datetime.timedelta) -> list[ProcessExit]:
+        """Return the latest exits, newest first, back to the last longer time without one."""
+        with self._lock:
+            exits = sorted(self._exits.get(name, ()), reverse=True)
+        gaps = pairwise([self._system.now(), *(process_exit.at for process_exit in exits)])
+        return exits[: len(list(takewhile(lambda gap: gap[0] - gap[1] <= max_gap, gaps)))]
 
     def _record(self, pods: Iterable[Json]) -> None:
         with self._lock:

@@ -63,6 +63,11 @@ class Batch:
     samples: list[bytes]
     succeeded: list[bytes]
 
+    @property
+    def has_completion(self) -> bool:
+        """Whether an invocation has ended without a crash."""
+        return bool(self.succeeded) or any(PROCESS_ENDED.encode() not in line for line in self.failed)
+
 
 class Origin(NamedTuple):
     """The sender of records, and when they arrived. Only `reports_start` comes from the batch."""

@@ -41,6 +41,7 @@ class RecordReceiver:
         get_state: Callable[[FunctionId], FunctionState],
         list_pods: ListPods,
         identity: PodIdentity,
+        on_completion: Callable[[FunctionId], None],
         now: Callable[[], datetime.datetime],
         system: System = REAL,
     ) -> None:
@@ -50,6 +51,7 @@ class RecordReceiver:
         self._has_room = runs.budget.has_room
         self._get_state = get_state
         self._identity = identity
+        self._on_completion = on_completion
         self._now = now
         self._system = system
         self._failures = FailureRecorder(runs, get_state, list_pods, self._drop, now, system)
@@ -73,6 +75,8 @@ class RecordReceiver:
         Raises PlatformError.
         """
         origin = Origin(function, pod, self._now(), batch.reports_start)
+        if batch.has_completion:
+            self._on_completion(function)
         # The log of a prebuilt image is also parsed, and has the same invocations without their data.
         failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
         if failed:

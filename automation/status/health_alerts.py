@@ -36,6 +36,7 @@ from automation.runs.failure_summary import FAILURE_WINDOW
 from automation.runs.redaction import find_masked, redact_run
 from automation.runs.summary_store import SummaryStore
 from automation.settings import AutomationSettings
+from automation.status.crash_loops import CrashLoops
 from automation.status.schedules import ScheduleMonitor
 from components import naming, stages
 
@@ -75,6 +76,7 @@ class HealthAlerts:
     summaries: SummaryStore
     count_dead_letters: Callable[[], DeadLetterReport]
     schedules: ScheduleMonitor
+    crash_loops: CrashLoops
     clock: Callable[[], datetime.datetime]
     _checks: dict[FunctionId, _FailureCheck] = field(default_factory=dict, init=False)
     _gone_since: dict[str, datetime.datetime] = field(default_factory=dict, init=False)
@@ -150,7 +152,8 @@ class HealthAlerts:
                     yield f"{_DISCARDING} {name}", condition
             for condition in schedule_conditions(name, self.schedules.missed.get(function, {})):
                 yield f"{_MISSED} {name}", condition
-            if (key in firing or changes.get(function, 0) > oldest) and not should_stop():
+            may_fail = changes.get(function, 0) > oldest or self.crash_loops.is_crashing(function)
+            if (key in firing or may_fail) and not should_stop():
                 is_active, failure = key in firing, None
                 with Isolated("failed to check whether a function is failing", kl_function=name):
                     failure = self._find_failure(function, outline.mark, changes.get(function, 0))
@@ -160,7 +163,11 @@ class HealthAlerts:
                     yield key, failure
 
     def _find_failure(self, function: FunctionId, mark: str, changed_at: float) -> Condition | None:
-        """Return the status's condition for failed invocations. Read only what may have changed."""
+        """Return the condition for crashes or failed invocations. Read only what may have changed."""
+        if last_exit := self.crash_loops.last_exits.get(function):
+            status = status_of(describe(self.get_state(function)), Observed(crash_loop=last_exit))
+            if crashing := status.first(Reason.CRASHING):
+                return crashing
         now, last = self.clock(), self._checks.get(function)
         if last and mark and last.mark == mark and changed_at < last.at.timestamp():
             is_final = last.condition is None or last.condition.level is Level.FAILED

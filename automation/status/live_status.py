@@ -47,6 +47,7 @@ from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, 
 from automation.runs.store import MAX_LIMIT, Runs
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs
+from automation.status.crash_loops import CrashLoops
 from automation.status.schedules import ScheduleMonitor
 from components import naming
 from components.settings.delivery import group_by_trigger
@@ -89,6 +90,7 @@ class LiveStatus:
         durable: DurableRuns,
         job_runs: JobRuns,
         process_exits: ProcessExits,
+        crash_loops: CrashLoops,
         capacity: CapacityMonitor,
     ) -> None:
         self._settings = settings
@@ -108,6 +110,7 @@ class LiveStatus:
         self._durable = durable
         self._job_runs = job_runs
         self._process_exits = process_exits
+        self._crash_loops = crash_loops
         self._capacity = capacity
         self._readers = BoundedExecutor(system=system)
 
@@ -230,6 +233,7 @@ class LiveStatus:
             or name in self._schedules.missed
         ]
         to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
+        to_inspect += [name for name in self._crash_loops.last_exits if name in summaries]
         to_inspect += [name for name in self._capacity.shortages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
         await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
@@ -326,6 +330,7 @@ class LiveStatus:
             has_more=failures is not None and failures.has_more,
             failures_error=failures_error,
             failed_node=self._process_exits.node_failures.outages.get(function, ""),
+            crash_loop=self._crash_loops.last_exits.get(function),
             shortage=self._capacity.find(function),
             backlog=backlog,
             dead_letters=dead_letters,

@@ -3,7 +3,7 @@
 import json
 
 from automation.background.container_restarts import choose_restart_image
-from tests.automation.factories import at
+from tests.automation.factories import FUNCTION, at
 from tests.automation.instances import DIGEST, LABELS, define_pod
 from tests.automation.tables import cases
 
@@ -33,7 +33,7 @@ def crash(state="CrashLoopBackOff", started=-6, restarts=1, unready=0, proxy=Fal
     unresolved_tag=crash(image="registry.test:5000/fn:latest"),
 )
 def test_container_that_has_served_gets_a_new_tag_for_its_digest(pod):
-    assert choose_restart_image(pod, at(1)) == RESTARTED
+    assert choose_restart_image(pod, at(1), lambda _: False) == RESTARTED
 
 
 @cases(
@@ -50,4 +50,15 @@ def test_container_that_has_served_gets_a_new_tag_for_its_digest(pod):
     job=crash(metadata={"labels": LABELS}),
 )
 def test_other_containers_are_left_to_the_kubelet(pod):
-    assert not choose_restart_image(pod, at(1))
+    assert not choose_restart_image(pod, at(1), lambda _: False)
+
+
+@cases(
+    brief_process=(crash(), 100, ""),
+    longest_delay=(crash(), 114, RESTARTED),
+    too_brief_for_the_kubelet=(crash(unready=-9), 114, RESTARTED),
+    probed_once_a_minute=(crash(started=-55), 1, RESTARTED),
+    no_longer_starts=(crash(log=log_fatal("cannot import handler.py: ConnectionError")), 114, ""),
+)
+def test_crash_loop_slows_down_restarts(pod, seconds, image):
+    assert choose_restart_image(pod, at(seconds), lambda function: function == FUNCTION) == image
