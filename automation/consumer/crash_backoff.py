@@ -5,6 +5,7 @@ time probes the function, and later one a minute. The other events wait in its b
 attempts nor memory. Any response of the handler ends that.
 """
 
+import zlib
 from dataclasses import dataclass
 from typing import Final
 
@@ -45,9 +46,9 @@ class CrashBackoff:
         streak = self._streaks[subscriber]
         if revision != streak.revision:  # The deployment may fix the crash.
             streak.revision, streak.crashes = revision, _SERIAL_CRASHES
-        # All replicas probe at the start of a minute, so that together they cause one crash.
-        has_probed = streak.failed_at // _PROBE_SECONDS == self._system.time() // _PROBE_SECONDS
-        is_paused = has_probed and streak.crashes >= CRASH_LOOP_CRASHES
+        # All replicas probe a function at the same second of a minute, so that they cause only one crash.
+        probe_at = streak.failed_at + (zlib.crc32(subscriber.encode()) - streak.failed_at) % _PROBE_SECONDS
+        is_paused = streak.crashes >= CRASH_LOOP_CRASHES and self._system.time() < probe_at
         return 0 if is_paused or self._slots.is_busy(subscriber) else 1
 
     def reset(self, subscriber: str) -> None:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from shlex import quote
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from automation.api_types.functions import AddressProblemJson, FunctionJson
 from automation.api_types.rollouts import ReplayTestJson, RolloutJson
@@ -25,7 +25,6 @@ from automation.functions.missed_work import (
     discard_conditions,
     schedule_conditions,
 )
-from automation.functions.pod_status import ProcessExit
 from automation.functions.remedies import (
     build_log_remedy,
     edit_code_remedy,
@@ -39,6 +38,9 @@ from automation.functions.remedies import (
 )
 from automation.functions.rollback_evidence import Outcome, count_evidence
 from automation.functions.shortages import Shortage, shortage_conditions
+
+if TYPE_CHECKING:  # The CLI cannot import it.
+    from automation.functions.pod_status import ProcessExit
 
 FAILING: Final = "failing"
 """State of a running function whose invocations fail, whose events are not delivered, whose address or
@@ -78,7 +80,7 @@ class Observed:
     """Whether its Knative Service is known not to exist."""
     failed_node: str = ""
     """The node whose failure has left the function without a ready instance."""
-    crash_loop: ProcessExit | None = None
+    crash_loop: "ProcessExit | None" = None
     """The last exit, if its process keeps exiting while no invocation completes."""
     shortage: Shortage | None = None
     backlog: Backlog | None = None
@@ -429,7 +431,7 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
 
 
-def _crash_conditions(description: FunctionJson, last_exit: ProcessExit | None) -> Iterator[Condition]:
+def _crash_conditions(description: FunctionJson, last_exit: "ProcessExit | None") -> Iterator[Condition]:
     for entry in description["revisions"]:
         if (
             last_exit

@@ -87,7 +87,7 @@ def test_waiting_events_keep_their_attempts(monkeypatch):
 @pytest.mark.parametrize("replicas", [1, 3])
 @cases(deployment=(2, 20), repaired_dependency=(1, 61))
 def test_every_event_is_delivered_after_a_fix(revision, seconds, replicas, monkeypatch):
-    fixed_at = 270  # 10 seconds after a probe
+    fixed_at = int(Parser(lambda _: CRASH, monkeypatch, replicas).run(300).crashes[-1]) + 10
 
     def deploy(second):
         parser.revision = revision if second >= fixed_at else 1
