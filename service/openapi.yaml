@@ -1103,7 +1103,7 @@ paths:
                 properties:
                   concurrency: {type: integer, description: The maximum number of concurrent deliveries.}
                   durable: {type: boolean, description: Whether the events go to /start-events.}
-                  revision: {type: integer, description: The number of the newest revision.}
+                  revision: {type: integer, description: The number of the newest revision. Absent while it is starting.}
                   renamed_to: {type: string, description: The name of the Knative Service. Absent if it has the default name.}
         '404': *not_found
     post:

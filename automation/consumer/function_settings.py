@@ -38,7 +38,7 @@ class FunctionSettings(NamedTuple):
     waits_for_capacity: bool = False
     """Whether the cluster has no room for an instance that the function needs."""
     revision: int = 0
-    """The number of its newest revision, or 0 if that is unknown."""
+    """The number of its newest revision that has started, or 0 if that is unknown."""
 
 
 class FunctionSettingsCache:
@@ -92,7 +92,7 @@ class FunctionSettingsCache:
                 has_record=True,
                 attempts=int(fields.get("attempts", 0)),
                 waits_for_capacity="waits_for_capacity" in fields,
-                revision=int(fields.get("revision", 0)),
+                revision=int(fields.get("revision", settings.revision)),
             )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):

@@ -54,10 +54,14 @@ class FunctionLookups:
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
         state = await self._states.get_async(function)
+        if state.rollout and state.rollout.is_starting:
+            state = await self._readers.run(
+                lambda: self._states.get_with_rollout(function), requester(function.owner)
+            )
         deployment = require_deployment(state)
-        settings = program.delivery_settings(state, deployment, self._settings) | {
-            "revision": deployment.number
-        }
+        settings = program.delivery_settings(state, deployment, self._settings)
+        if not (state.rollout and state.rollout.is_starting):  # Until then, events reach the revision before.
+            settings["revision"] = deployment.number
         if not settings["durable"] and (shortage := self.find_shortage(function)):
             # One request makes Knative keep asking for an instance. The other events wait in the backlog.
             settings |= {"waits_for_capacity": True} | ({} if shortage.has_instance else {"concurrency": 1})

@@ -324,6 +324,8 @@ async def test_consumer_reads_delivery_settings(world):
     await deploy_refunds(world)
     consumer = client_of(world, {})
 
-    assert await consumer.json("/delivery/tp1/p1") == {"concurrency": 50, "durable": False, "revision": 1}
+    assert await consumer.json("/delivery/tp1/p1") == {"concurrency": 50, "durable": False}
+    world.ready()
+    assert (await consumer.json("/delivery/shop/refunds"))["revision"] == 1
     assert (await consumer.json("/delivery/shop/refunds"))["durable"] is True
     assert [await consumer.status(f"/delivery/tp1/{name}") for name in ("missing", "a%20b")] == [404, 404]
