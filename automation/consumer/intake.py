@@ -1,19 +1,20 @@
 """Decides whether a new event is delivered now, or moves to its subscriber's backlog.
 
 All tenants share the prefetch count, so no event waits here for room in a queue, or for a slow subscriber.
-It may wait briefly for a fast one, instead of overflowing. During an alarm of RabbitMQ nothing can move, and
-an event waits for its slot where it is.
+It may wait briefly for a fast one, instead of overflowing, and during a burst, instead of entering a backlog.
+During an alarm of RabbitMQ nothing can move, and an event waits for its slot where it is.
 """
 
 import asyncio
 import itertools
-from collections import Counter
+from collections import defaultdict
 from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.delivery import Deliveries, Target
+from automation.consumer.direct_deliveries import DirectDeliveries
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.leader import Leader
 from automation.consumer.received import MessageTasks, Received
@@ -21,13 +22,8 @@ from automation.consumer.replica import Replica
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
 from automation.dead_letters.causes import OVERFLOW_RESPONSE
 
-_DIRECT_SHARE: Final = 0.8
-"""The share of a queue's prefetch count that running deliveries may hold.
-
-The rest keeps the queue moving while those hang.
-"""
 _WAITING_SHARE: Final = 0.1
-"""The share of that count that may wait for a slot, apart from the events of full backlogs."""
+"""The share of the prefetch count that may wait for a slot, apart from the events of full backlogs."""
 _LONG_BACKLOG_SHARE: Final = 0.5
 _FAST_PER_SECOND: Final = 100
 _FAST_WAIT_SECONDS: Final = 3.0
@@ -36,6 +32,7 @@ _FAST_WAIT_SECONDS: Final = 3.0
 Passing through a backlog takes CPU time that the subscriber's deliveries need during overload. Moving events
 is also faster than delivering them, so after an outage, most would otherwise overflow.
 """
+_BURST_POLL_SECONDS: Final = 0.05
 _BURST_SHARE: Final = 0.5
 _BURST_WAIT_SECONDS: Final = 0.5
 """The outcomes of a shared event arrive together. While that share is free, they wait this long for a slot.
@@ -56,7 +53,9 @@ class Intake:
         self._replica = replica
         self._deliveries = deliveries
         self._tasks = tasks
-        self._direct_counts = Counter[str]()
+        self._direct = defaultdict[str, DirectDeliveries](
+            lambda: DirectDeliveries(replica.config.prefetch, replica.system.monotonic)
+        )
         self._waiting_count = 0
         self._transit_bytes = 0
         self._unstarted: list[tuple[AmqpConnection, int]] | None = None
@@ -134,22 +133,22 @@ class Intake:
         finally:
             self._count_transit(received, -1)
         if target:
-            self._direct_counts[received.queue] += 1
-            try:
+            with self._direct[received.queue].hold():
                 await self._deliveries.deliver(received.message, target, target.subscriber.name)
-            finally:
-                self._direct_counts[received.queue] -= 1
 
     async def _acquire_or_defer(self, received: Received, destination: Destination) -> Target | None:
         """Return the target once the event has a slot, or None once it is stored elsewhere."""
-        deliveries, message = self._deliveries, received.message
+        deliveries, message, direct = self._deliveries, received.message, self._direct[received.queue]
         for failures in itertools.count(1):
             target = await deliveries.resolve(destination)
+            # Otherwise each event for a thousand functions would create queues for most of them.
+            while direct.is_in_burst and target.subscriber.name not in self._replica.backlogs.by_name:
+                await asyncio.sleep(_BURST_POLL_SECONDS)
             if received.connection.closed.done() or await deliveries.skip(message, target):
                 break
             if (
                 (not target.needs_leader or self.is_leader())
-                and self._direct_counts[received.queue] < _DIRECT_SHARE * self._replica.config.prefetch
+                and direct.has_room
                 and deliveries.memory.has_room(target.subscriber, len(message.body))
                 and await self._acquire_slot(received, target)
             ):
@@ -193,7 +192,7 @@ class Intake:
             or (backlog and backlog.events)
         ):
             return 0
-        held = self._direct_counts[received.queue] + self._waiting_count
+        held = self._direct[received.queue].count + self._waiting_count
         return _BURST_WAIT_SECONDS if held < _BURST_SHARE * config.prefetch else 0
 
     async def _defer(self, received: Received, target: Target) -> bool:

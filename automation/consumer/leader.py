@@ -142,7 +142,8 @@ class Leader:
                 ledgers.append(self._open_ledger(Backlog(subscriber=subscriber)))
         if ledgers:
             try:
-                await asyncio.gather(*map(self._observe, ledgers))
+                for ledger in ledgers:  # Concurrent elections time out on a busy RabbitMQ.
+                    await self._observe(ledger)
                 await self._store_directory(*(ledger.backlog for ledger in ledgers))
                 for ledger in ledgers:
                     self._ledgers.setdefault(ledger.backlog.subscriber.name, ledger)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from automation.background.log_collector import FLUSH_SECONDS
+from automation.consumer.routes import COMMANDS
 from benchmarks.measure import Measured, percentiles
 from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
@@ -34,6 +35,9 @@ SIZE: Final = SIZES["prd"]
 _SMALL_TENANTS: Final = 100
 _OUTAGE_SECONDS: Final = 600
 _RECOVERY_SECONDS: Final = 1800
+_CLEANUP_SECONDS: Final = 480
+"""Longer than the consumer keeps an unused queue."""
+_OWN_QUEUE: Final = re.compile(f"{BACKLOG_INFIX}of-(?!{COMMANDS}/)")
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
 _LIMITS_MIB: Final = {
     **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
@@ -50,15 +54,17 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         small = await _measure_growth(fleet, TENANTS[:_SMALL_TENANTS])
         large = await _measure_growth(fleet, TENANTS[_SMALL_TENANTS:])
         outage = await _measure_outage(fleet)
-        stream = {"stream_at_1000": await soak(fleet, soak_seconds)} if soak_seconds else {}
+        stream = await soak(fleet, max(soak_seconds, _CLEANUP_SECONDS))
+        remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet)
         blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
     return {
         "block_seconds_at_1000": block_seconds,
         "stand_in_at_100": small,
         "stand_in_at_1000": large,
         "cpu_at_1000_to_100": round(large["total_cpu_ms"] / small["total_cpu_ms"], 2),
-        **outage,
-        **stream,
+        "outage_at_1000": outage,
+        "stream_at_1000": stream,
+        "remaining_queues_at_1000": remaining_queues,
         "results_at_1000": sum(len(block.latencies) for block in blocks),
         "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
         "rejected_blocks_at_1000": fleet.backend.count_rejected(),
@@ -86,6 +92,7 @@ async def _measure_growth(fleet: Environment, new_tenants: Sequence[str]) -> Mea
         "total_cpu_ms": round(sum(cpu_ms[role] for role in _OUR_ROLES), 2),
         "cpu_ms": cpu_ms,
         "idle_cores": {role: round(cores, 3) for role, cores in idle_cores.items()},
+        "queues": await asyncio.to_thread(_count_backlog_queues, fleet),
         "latency_ms": percentiles([seconds for block in blocks for seconds in block.latencies.values()]),
     }
     print(json.dumps(figures), flush=True)
@@ -93,7 +100,7 @@ async def _measure_growth(fleet: Environment, new_tenants: Sequence[str]) -> Mea
 
 
 async def _measure_outage(fleet: Environment) -> Measured:
-    """Respond to all callbacks with 500, and then wait for the outcomes and for the queues to go away."""
+    """Respond to all callbacks with 500, and then wait for the delayed outcomes."""
     backend, blocks, queue_counts = fleet.backend, list[Block](), list[int]()
 
     async def send() -> None:
@@ -109,22 +116,17 @@ async def _measure_outage(fleet: Environment) -> Measured:
     backend.refused_tenants, delayed, ended_at = (), list(blocks), time.monotonic()
     while any(block.missing for block in delayed) and time.monotonic() < ended_at + _RECOVERY_SECONDS:
         await send()
-    recovery_seconds = time.monotonic() - ended_at
-    while queue_counts[-1] and time.monotonic() < ended_at + _RECOVERY_SECONDS:
-        await send()
-    await backend.wait_for_outcomes(blocks)
-    figures = {
+    return {
         "delayed_results": sum(len(block.tenants) for block in delayed),
-        "recovery_seconds": round(recovery_seconds),
+        "recovery_seconds": round(time.monotonic() - ended_at),
         "peak_queues": max(queue_counts),
-        "cleanup_seconds": round(time.monotonic() - ended_at),
     }
-    return {"outage_at_1000": figures, "remaining_queues_at_1000": queue_counts[-1]}
 
 
 def _count_backlog_queues(fleet: Environment) -> int:
+    """Count the queues of functions and tenants. That of all tenants' outcomes is in constant use."""
     queues = fleet.setup.rabbit.call("GET", f"queues/{fleet.vhost}?disable_stats=true&columns=name")
-    return sum(f"{BACKLOG_INFIX}of-" in queue["name"] for queue in queues)
+    return sum(bool(_OWN_QUEUE.search(queue["name"])) for queue in queues)
 
 
 def _read_peak_mib(processes: Mapping[str, Sequence[int]]) -> dict[str, int]:

@@ -52,6 +52,8 @@ FREQUENT_SAMPLES = "".join(
     for policy in ("global", "basic", "detailed")
 )
 """The management API's counts are only as recent as its samples, which it takes every 5 s by default."""
+PROMPT_REDELIVERY = "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
+"""Redelivers events that a full queue rejected without waiting 3 minutes. Under load, it causes duplicates."""
 TYPE = "network.notifi.lambda.job.start"
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
@@ -226,9 +228,8 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         "RABBITMQ_MNESIA_BASE": str(home / "mnesia"),
         "RABBITMQ_LOG_BASE": str(home / "log"),
         "RABBITMQ_PID_FILE": str(home / "pid"),
-        # Redeliver events that a full queue rejected after this time, instead of 3 minutes.
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
-        f" -rabbit quorum_tick_interval {statistics_interval_ms} {LOOPBACK_DISTRIBUTION}",
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": (PROMPT_REDELIVERY if statistics_interval_ms < 1000 else "")
+        + f" -rabbit quorum_tick_interval {statistics_interval_ms} {LOOPBACK_DISTRIBUTION}",
         "RABBITMQ_CTL_ERL_ARGS": LOOPBACK_DISTRIBUTION,
     }
 
