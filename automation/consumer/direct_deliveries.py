@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import math
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -9,7 +10,9 @@ _SHARE: Final = 0.8
 """The share of the prefetch count that they may hold. The rest keeps the queue moving while they hang."""
 _HANG_SECONDS: Final = 2.0
 _BURST_SECONDS: Final = 15.0
-"""If they stay near their limit for longer, the load needs more deliveries at a time than that."""
+"""If events find no room for longer, the load needs more deliveries at a time than the limit."""
+_GAP_SECONDS: Final = 0.25
+"""A burst ends when no event has lacked room for this long."""
 
 
 class DirectDeliveries:
@@ -20,7 +23,7 @@ class DirectDeliveries:
         self._monotonic = monotonic
         self._started_at: dict[object, float] = {}
         """Oldest first."""
-        self._busy_since = 0.0
+        self._full_since = self._full_at = -math.inf
 
     @property
     def count(self) -> int:
@@ -32,23 +35,21 @@ class DirectDeliveries:
         """Whether a further delivery may start."""
         return self.count < self._limit
 
-    @property
-    def is_in_burst(self) -> bool:
-        """Whether there is no room only because many events have just arrived, and not because they hang."""
+    def should_wait(self) -> bool:
+        """Return whether there is no room only because many events have just arrived, and few hang."""
         if self.has_room:
             return False
-        now, median = (
-            self._monotonic(),
-            next(itertools.islice(self._started_at.values(), self.count // 2, None)),
-        )
-        return now - median < _HANG_SECONDS and now - self._busy_since < _BURST_SECONDS
+        now = self._monotonic()
+        if now - self._full_at > _GAP_SECONDS:
+            self._full_since = now
+        self._full_at = now
+        median = next(itertools.islice(self._started_at.values(), self.count // 2, None))
+        return now - median < _HANG_SECONDS and now - self._full_since < _BURST_SECONDS
 
     @contextlib.contextmanager
     def hold(self) -> Iterator[None]:
         """Count a delivery while it runs."""
-        now = self._started_at[key := object()] = self._monotonic()
-        if self.count <= max(1, self._limit / 2):
-            self._busy_since = now
+        self._started_at[key := object()] = self._monotonic()
         try:
             yield
         finally:

@@ -142,7 +142,7 @@ class Intake:
         for failures in itertools.count(1):
             target = await deliveries.resolve(destination)
             # Otherwise each event for a thousand functions would create queues for most of them.
-            while direct.is_in_burst and target.subscriber.name not in self._replica.backlogs.by_name:
+            while direct.should_wait() and target.subscriber.name not in self._replica.backlogs.by_name:
                 await asyncio.sleep(_BURST_POLL_SECONDS)
             if received.connection.closed.done() or await deliveries.skip(message, target):
                 break

@@ -124,7 +124,7 @@ def test_deletes_the_queues_once_they_are_empty():
     rabbit = RabbitMq()
 
     async def test():
-        await rabbit.add(range(120))
+        await rabbit.add(range(60))
         busy = next(iter(rabbit.lengths))
         rabbit.lengths = dict.fromkeys(rabbit.lengths, 0) | {busy: 1}
         timeout = max(CONFIG.routes.function_timeout_seconds, CONFIG.routes.service_timeout_seconds)
