@@ -1,7 +1,7 @@
 """Knative Lambda's Python client, the types for handlers, and the `kn-lambda` command line.
 
-Without the `platform` extra, the only dependencies are packaging, pathspec, python-dotenv, PyYAML and
-tree-sitter with two grammars. Slow imports are lazy, so that commands start fast.
+Without the `platform` extra, the only dependencies are packaging, pathspec, python-dotenv, PyYAML,
+semantic-version and tree-sitter with two grammars. Slow imports are lazy, so that commands start fast.
 """
 
 TYPE_CHECKING = False  # Importing typing would slow down `--help`.

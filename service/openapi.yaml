@@ -1960,6 +1960,9 @@ components:
         renamed_to: &renamed_to
           type: string
           description: The name of the function's Kubernetes objects. Absent unless the default name was taken or reserved.
+        unproven_runtime:
+          anyOf: [{type: string}, {type: 'null'}]
+          description: The runtime that the platform chose because the function names no version. Null once a revision has been ready.
         deceivable: &deceivable
           type: boolean
           description: Whether a direct request can forge the history of the function's durable runs. The next build fixes this.

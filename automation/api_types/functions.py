@@ -151,6 +151,7 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     drift: DriftJson | None
     healed_at: str | None
     exposure: ExposureJson | None
+    unproven_runtime: NotRequired[str | None]
     deceivable: bool
     outdated_wrapper: bool
     suspended: NotRequired[bool]

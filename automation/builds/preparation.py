@@ -10,13 +10,7 @@ from typing import IO, Final
 
 from automation.builds import revision_code
 from automation.builds.code_location import find_code, source_locations
-from automation.builds.language_selection import (
-    VersionConstraint,
-    choose_runtime,
-    find_upgrade_obstacle,
-    runtime_of_image,
-    version_constraints,
-)
+from automation.builds.language_selection import choose_runtime, find_upgrade_obstacle, runtime_of_image
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions import setting_layers, upgrades
@@ -50,6 +44,12 @@ from automation.source.manifest_files import InvalidManifest
 from automation.source.protocols import Proxy
 from automation.source.start_commands import apply_command
 from automation.source.unpinned_dependencies import find_unpinned_manifest
+from automation.source.version_constraints import (
+    VersionConstraint,
+    list_accepted_versions,
+    select_cluster_version,
+    version_constraints,
+)
 from automation.specs.manifest import MANIFESTS
 from components import naming
 
@@ -88,7 +88,7 @@ def prepare(
         code = monorepos.files_under(all_files, folder)
         _reject_empty_handler(code, detected, source)
         notes, reads_envelope, is_aws_lambda, reads_format_1 = [], False, False, False
-        proxy, default, unpinned = None, "", ""
+        proxy, default, unpinned, is_runtime_default, local_note = None, "", "", False, ""
         if detected.language is languages.DOCKERFILE:
             proxy, proxy_files = _prepare_proxy(code, detected.named, settings, wrappers)
             context, resolved_event = build_context.from_dockerfile_folder(code, limits, proxy_files), event
@@ -113,6 +113,14 @@ def prepare(
             # The resolved runtime is recorded for retries, and shown in the reply.
             resolved_event = replace(event, runtime=tools.runtime or None)
             default = "" if tools.runtime else runtime_of_image(detected.language, context.base_image)
+            if detected.language is not GO:  # go.mod selects its version, and newer compilers are compatible.
+                constraints = version_constraints(all_files, detected.language, located.entry)
+                accepted = list_accepted_versions(detected.language, constraints)
+                is_runtime_default = not event.runtime and len(accepted) > 1
+                if settings.environment == "local":
+                    local_note = _compare_with_cluster(
+                        request, located, constraints, tools.runtime or default
+                    )
             if isinstance(event, FunctionDeploy) and event.upgrade:
                 unpinned = find_unpinned_manifest(all_files, folder, detected.language)
             notes = [
@@ -126,12 +134,14 @@ def prepare(
             *_report_unused_manifest(event, code),
             *selection.notes,
             *_describe_upload(request, code, detected),
+            *filter(None, [local_note]),
         )
         cleanup.pop_all()
     build = replace(
         build,
         named=(request.handler or "") if all_files.start_command else detected.named,
         default_runtime=default,
+        is_runtime_default=is_runtime_default,
         unpinned_manifest=unpinned,
         proxy=proxy,
         notes=tuple(notes),
@@ -166,6 +176,24 @@ def open_code(
             yield source, build_context.source_files(unpacked, repeated.handler)
         else:
             yield source, name_entry_file(unpacked, event.language)
+
+
+def _compare_with_cluster(
+    request: CodeRequest, detected: DetectedHandler, constraints: list[VersionConstraint], runtime: str
+) -> str:
+    """Return a note if the local platform gives a function a new runtime that a cluster would not select."""
+    if not runtime or (request.base and request.base.spec.image_runtime == runtime):
+        return ""
+    try:
+        version = select_cluster_version(detected.language, request.event.runtime, constraints)
+    except InvalidEvent as error:
+        return f"a cluster would reject the code: {error.message}"
+    expected = detected.language.name + version
+    return (
+        ""
+        if runtime == expected
+        else f"the local platform uses {runtime}, but a cluster would use {expected}"
+    )
 
 
 def _report_unused_manifest(event: BuildRequest, code: Code) -> tuple[str, ...]:

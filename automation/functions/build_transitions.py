@@ -166,6 +166,7 @@ def with_code(base: Spec, request: EventInput) -> Spec:
         handler=prepared.named,
         runtime=runtime,
         default_runtime=prepared.default_runtime,
+        is_runtime_default=prepared.is_runtime_default,
     )
     if isinstance(event, FunctionDeploy) and event.upgrade:
         return spec

@@ -114,6 +114,8 @@ class Condition:
     """The error, the prompt, or what is being waited for. It may have several lines."""
     note: str = ""
     """A sentence that helps the user decide."""
+    advice: str = ""
+    """A possible fix, which the outcome of a deployment includes. In JSON, it is the end of the note."""
     since: str | None = None
     revision: int | None = None
     """The revision with which the condition started."""
@@ -145,7 +147,7 @@ class Condition:
             "level": self.level,
             "title": self.title,
             "cause": self.cause,
-            "note": self.note,
+            "note": f"{self.note} {self.advice}".strip(),
             "since": self.since,
             "revision": self.revision,
             "by": self.by,

@@ -52,4 +52,4 @@ def describe_deployment(
     if condition is None:
         return describe("ready", f"Revision {description['revision']} is ready")
     outcome = "superseded" if condition.reason is Reason.OVERTAKEN else _STATES[condition.level]
-    return describe(outcome, condition.title, condition.cause)
+    return describe(outcome, condition.title, f"{condition.cause.rstrip()}\n{condition.advice}")

@@ -56,6 +56,7 @@ def describe(state: FunctionState) -> FunctionJson:
         "drift": _describe_drift(state.drift) if state.drift else None,
         "healed_at": _format_optional_time(state.healed_at),
         "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
+        "unproven_runtime": _find_unproven_runtime(state),
         "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "suspended": state.suspended,
@@ -65,6 +66,13 @@ def describe(state: FunctionState) -> FunctionJson:
         "events": [_event(handled) for handled in reversed(state.handled)],
         **ObservationsJson(),  # `LiveStatus` adds these keys.
     }
+
+
+def _find_unproven_runtime(state: FunctionState) -> str | None:
+    """Return the runtime that the platform has chosen for a function that has never been ready."""
+    spec, was_ready = state.spec, any(deployment.ready_at for deployment in state.deployments)
+    is_unproven = spec.is_runtime_default and not (spec.is_runtime_from_flag or was_ready)
+    return spec.image_runtime if is_unproven and spec.image_runtime else None
 
 
 def describe_latest_deployment(state: FunctionState) -> LatestDeploymentJson | None:

@@ -81,7 +81,8 @@ class PreparedBuild:
     named: str = ""
     """The handler that this or an earlier event named. Empty if it was detected in the code."""
     default_runtime: str = ""
-    """As in Spec."""
+    is_runtime_default: bool = False
+    """This field and the previous one are as in Spec."""
     deadline_seconds: int
     """Maximum duration of the build's Job."""
     location: str = ""

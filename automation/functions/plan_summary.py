@@ -292,7 +292,9 @@ def _replacement_lines(
 
 def _runtime_lines(old: Deployment | None, new: Deployment) -> Iterator[SummaryLine]:
     before, after = old and old.spec.runtime, new.spec.runtime
-    if before and after and before != after:
+    if old is None and new.spec.image_runtime:
+        yield SummaryLine(about="runtime", text=new.spec.image_runtime)
+    elif before and after and before != after:
         yield SummaryLine(about="runtime", text=f"changes from {before} to {after}", attention=True)
     elif old and old.spec.runtime_pinned_by is not None and old.image == new.image:
         was_pinned, pinned_by = bool(old.spec.runtime_pinned_by), new.spec.runtime_pinned_by

@@ -36,6 +36,13 @@ def secret_remedies(description: FunctionJson, number: int | None, failure: str)
     )
 
 
+def suggest_version(description: FunctionJson) -> str:
+    """Return how to choose a version if the platform's choice may be why the code fails, or else ""."""
+    runtime = description.get("unproven_runtime")
+    advice = "If the code needs another version, set spec.runtime.version or deploy with --runtime."
+    return f"The platform chose {runtime}. {advice}" if runtime else ""
+
+
 def promotions(description: FunctionJson) -> list[Remedy]:
     """Return the remedies that promote the newest revision to its next step and to all traffic."""
     options_by_percent = {

@@ -25,6 +25,8 @@ class Spec:
     """What names the runtime and would undo an upgrade, such as `function.yaml`. None if not recorded."""
     default_runtime: str = ""
     """If `runtime` is empty, the one that the environment's base image or go.mod has selected."""
+    is_runtime_default: bool = False
+    """Whether the event and the project's files have left the choice of a version to the platform."""
     jobs: JobLimits | None = None
     """Limits of Job runs, or None if Jobs are disabled."""
     from_file: tuple[str, ...] = ()

@@ -34,6 +34,7 @@ from automation.functions.remedies import (
     rollback_remedies,
     rollback_remedy,
     secret_remedies,
+    suggest_version,
     trigger_remedies,
 )
 from automation.functions.rollback_evidence import Outcome, count_evidence
@@ -420,6 +421,7 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             note=f"Revision {description['revision']} is still running."
             if description["revision"]
             else "No revision is running yet.",
+            advice=suggest_version(description) if build.get("exit_code") else "",
             since=build["completed_at"],
             by=build.get("by"),
             remedies=(build_log_remedy(build), edit_code_remedy(description)),
@@ -467,19 +469,20 @@ def _revision_failure(
     revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
     was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
     log = Remedy(label="View logs", command=f"logs {function_name(description)}")
+    set_secrets = secret_remedies(description, number, failure)
     return Condition(
         reason=reason,
         title=title,
         cause=failure,
         note=_restart_note(description, number),
+        advice=suggest_version(description) if was_started and not set_secrets else "",
         since=revision.get("deployed_at") if revision else None,
         revision=number,
         by=_deployed_by(description, number),
         place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
         if locations
         else None,
-        remedies=secret_remedies(description, number, failure)
-        or (*([log] if was_started else []), edit_code_remedy(description)),
+        remedies=set_secrets or (*([log] if was_started else []), edit_code_remedy(description)),
     )
 
 

@@ -89,7 +89,8 @@ def wait(
         if condition.level is not Level.WAITS:
             failed = condition.as_json()
             hint = next(iter(conditions.remedy_commands([failed])), "")
-            raise CommandError(f"{name}: " + "\n".join(conditions.format_lines(failed)), Exit.FAILED, hint)
+            lines = "\n".join((*conditions.format_lines(failed), condition.advice)).rstrip()
+            raise CommandError(f"{name}: {lines}", Exit.FAILED, hint)
         if (condition.cause or condition.reason is Reason.TRYING) and condition.line != last_line:
             last_line = condition.line
             output.info(
@@ -142,6 +143,8 @@ def report(name: str, function: FunctionJson, output: Output, seconds: float, sa
         f"revision {function['revision']} of {name} is ready: it "
         f"{describe_rollout_traffic(function['rollout'])} ({seconds:.1f} s)"
     )
+    if function["revisions"] and (runtime := function["revisions"][0].get("runtime")):
+        output.info(f"  its runtime is {runtime}")
     current = conditions.status_of(function)["conditions"]
     promotions = (condition for condition in current if condition["reason"] == "PromotionNeeded")
     commands, url = (

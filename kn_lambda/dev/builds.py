@@ -4,7 +4,6 @@ import functools
 import os
 import re
 import shutil
-import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +16,9 @@ from automation.events.configuration import (
     WITH_AWS_VARIABLES,
     Configuration,
 )
+from automation.events.field_readers import Fields, section
+from automation.events.function_spec.scalars import read_scalars
+from automation.events.function_spec.source import parse_runtime
 from automation.source import (
     go,
     go_programs,
@@ -36,12 +38,19 @@ from automation.source.go_files import HandlerLocation, locate_handler
 from automation.source.handler_files import SCRIPTS
 from automation.source.legacy_events import reads_envelope
 from automation.source.manifest_files import InvalidManifest
-from automation.source.start_commands import apply_command
+from automation.source.protocols import LAMBDA, parse_setting
+from automation.source.start_commands import apply_command, find_start_command
 from automation.specs.variables import variables_of
 from components.manifests.function import OWN_SERVER
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
-from kn_lambda.dev.packages import find_venv_python, install_packages, reject_uninstalled_workspace
+from kn_lambda.dev.interpreters import Interpreter, select_interpreter, warn_about_version
+from kn_lambda.dev.packages import (
+    find_own_packages,
+    install_packages,
+    prepend_to_path,
+    reject_uninstalled_workspace,
+)
 from kn_lambda.dev.proxy import prepare_proxy
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.gitignore import MODULES, folders_up_to_root
@@ -51,6 +60,8 @@ from kn_lambda.project.project_files import collect_contents, list_files, read_c
 _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
 """Captures the build stage's setup, its last command, and the final stage."""
 _COMPILER: Final = "compiler"
+_WRAPPER_CONCURRENCY: Final = 100
+"""The default of MAX_CONCURRENCY. A higher containerConcurrency does not raise it."""
 
 Installer = Callable[[str], Path | None]
 """Runs a stage's install steps. Returns the local equivalent of `/app`, or None if there are no steps."""
@@ -71,12 +82,16 @@ def prepare_command(
     files = list_files(folder, explicit_handler)
     code, _ = apply_command(read_code(files), explicit_handler)
     dependencies = find_dependencies(folder, files.values())
+    # A monorepo's package manager installs the packages, possibly in a parent folder.
+    search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
     try:
         detected = _select_handler(code, explicit_handler, report)
         handler_name = detected.name_for_wrapper(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
-            return *prepare_proxy(folder, work_dir, explicit_handler, report), NEW_FUNCTION_CONFIGURATION
+            limit = 1 if parse_setting(explicit_handler)[0] == LAMBDA else None
+            defaults = replace(NEW_FUNCTION_CONFIGURATION, default_concurrency=limit)
+            return *prepare_proxy(folder, work_dir, explicit_handler, report), defaults
         generators: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
         generators = {
             languages.GO.name: go.generate_files,
@@ -84,20 +99,27 @@ def prepare_command(
         }
         # Unlike a slim image, this machine may have the tools needed to install packages from repositories.
         image = language_versions.IMAGES[language].removesuffix("-slim")
-        if detected.language is languages.NODEJS:
-            image = f"node:{child_processes.run(['node', '--version'], folder).removeprefix('v')}"
-        tools = Toolchain(base_image=image, run_image=language_versions.IMAGES["alpine"])
-        entry, function_code = detected.entry, code
-        if dependencies.is_needed and detected.language is languages.GO:
-            files = merge_contents(
+        entry, function_code, runtime = detected.entry, code, _read_runtime(spec, detected.language)
+        all_files, all_code, located_entry = files, code, entry
+        if dependencies.is_needed:
+            all_files = merge_contents(
                 folder, collect_contents(folder, explicit_handler), dependencies, work_dir
             ).files
-            code, _ = apply_command(read_code(files), explicit_handler)
-            entry = f"{monorepos.function_folder(code)}/{entry}"
+            all_code, _ = apply_command(read_code(all_files), explicit_handler)
+            located_entry = f"{monorepos.function_folder(all_code)}/{entry}"
+        if detected.language is not languages.GO:
+            packages = find_own_packages(detected.language, search_folders)
+            installed = select_interpreter(
+                detected.language, all_code, located_entry, runtime, folder, packages, report
+            )
+            image = f"node:{installed.release}" if detected.language is languages.NODEJS else image
+        elif dependencies.is_needed:
+            files, code, entry = all_files, all_code, located_entry
         # Add a default go.mod, as image builds do.
-        elif detected.language is languages.GO and languages.GO.manifest not in code:
+        elif languages.GO.manifest not in code:
             (work_dir / "go.mod").write_bytes(go.GO_MOD)
             files, code = {**files, "go.mod": work_dir / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
+        tools = Toolchain(base_image=image, run_image=language_versions.IMAGES["alpine"])
         handler, build = generators.get(language, python.generate_files)(code, tools, entry, handler_name)
     except (languages.UnknownLanguage, InvalidManifest) as error:
         raise CommandError(str(error), Exit.USAGE_ERROR) from error
@@ -110,39 +132,39 @@ def prepare_command(
     if reads_payload_format_1(function_code, detected.entry, handler):
         defaults = replace(defaults, env=(*defaults.env, PAYLOAD_FORMAT_1))
     if is_aws_lambda_code(function_code, detected.entry, handler):
-        defaults = replace(defaults, env=(*defaults.env, WITH_AWS_VARIABLES))
+        defaults = replace(defaults, env=(*defaults.env, WITH_AWS_VARIABLES), default_concurrency=1)
     defaults = replace(defaults, env=(*defaults.env, *web_builds.start_variables(detected.web).items()))
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
         report(f"compiling {folder.name}")
         start = go_programs.plan_start(code, entry, handler_name, monorepos.function_folder(code))
         layout = locate_handler(code, entry)
-        return _compile_go(files, work_dir, wrapper, layout, build, start), handler, defaults
+        command = _compile_go(files, work_dir, wrapper, layout, build, start)
+        _compare_go_version(work_dir / "build" / layout.module, build, runtime, report)
+        return command, handler, defaults
     if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
         shutil.copytree(wrapper, work_dir / "wrapper")
     _remove_code(work_dir)
-    # A monorepo's package manager installs the packages, possibly in a parent folder.
-    search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
+    is_own_server = detected.application == OWN_SERVER
     if language == languages.NODEJS.name:
-        package_root = next(
-            (candidate for candidate in search_folders if (candidate / MODULES).exists()), folder
-        )
-        if not (package_root / MODULES).exists():
+        if packages is None:
             reject_uninstalled_workspace(folder, dependencies, "npm install")
-        is_own_server = detected.application == OWN_SERVER
-        command = _nodejs_command(folder, work_dir, files, build, report, package_root, is_own_server)
-        return command, handler, defaults
-    environment = find_venv_python(search_folders)
-    if environment is None:
+        node = _link_node(installed, work_dir)
+        package_root = packages.parent if packages else folder
+        command = _nodejs_command(folder, work_dir, files, build, report, package_root, is_own_server, node)
+        return command, handler, replace(defaults, env=(*defaults.env, ("PATH", prepend_to_path(node))))
+    if packages is None:
         reject_uninstalled_workspace(
             folder, dependencies, "uv sync, or with pip into a virtual environment named .venv"
         )
-    python3 = shutil.which("python3") or sys.executable
-    app = None if environment else install_packages(folder, files, build, wrapper, python3, report)
-    if not (environment or app or (work_dir / "venv").exists()):
+    app = None if packages else install_packages(folder, files, build, wrapper, Path(installed.path), report)
+    venv = (app or work_dir / installed.release) / "venv"
+    if not (packages or venv.exists()):
         # An empty environment hides the packages on this machine, which the image will not have.
-        child_processes.run([python3, "-I", "-m", "venv", "--without-pip", "venv"], work_dir)
-    interpreter = str(environment or (app or work_dir) / "venv" / "bin" / "python")
+        child_processes.run([installed.path, "-I", "-m", "venv", "--without-pip", str(venv)], work_dir)
+    interpreter = str(packages or venv / "bin" / "python")
+    if is_own_server:
+        _warn_about_foreign_program(code, Path(interpreter).parent, report)
     root = dependencies.common_root(folder)
     shared_folders = os.pathsep.join(str(parent) for parent in folder.parents if parent.is_relative_to(root))
     defaults = replace(defaults, env=(*defaults.env, ("KNATIVE_LAMBDA_SHARED_FOLDERS", shared_folders)))
@@ -156,6 +178,41 @@ def prepare_command(
     else:
         (work_dir / "code").symlink_to(folder)
     return [interpreter, str(work_dir / "wrapper")], handler, defaults
+
+
+def _read_runtime(spec: Mapping[str, Any], language: languages.Language) -> str | None:
+    """Return the runtime that a spec sets, unless it is invalid, which `validate_locally` reports."""
+    _, runtime = parse_runtime(section(Fields(spec, [], "spec"), "runtime"), required=False)
+    return runtime if runtime in language.runtimes else None
+
+
+def _warn_about_foreign_program(code: Code, scripts: Path, report: Callable[[str], None]) -> None:
+    """Warn if the start command's program is neither one of the function's scripts nor a system tool."""
+    command = find_start_command(code)
+    for name in command.last_words[:1] if command else ():
+        is_in_image = "/" in name or shutil.which(name, path=f"{scripts}{os.pathsep}{os.defpath}")
+        if not is_in_image and (path := shutil.which(name)):
+            report(f"warning: the image will not have {path}; add {name} to the function's dependencies")
+
+
+def _compare_go_version(
+    module: Path, build: Mapping[str, bytes], runtime: str | None, report: Callable[[str], None]
+) -> None:
+    """Warn if the `go` command selects another version for a module than its image build does."""
+    image = build["Dockerfile"].decode().split()[1]
+    wanted = languages.GO.resolve_version(runtime) or language_versions.tag_version(image)
+    used = re.search(r"go(\d+\.\d+)", child_processes.run(["go", "env", "GOVERSION"], module))
+    if used and used[1] != wanted:
+        warn_about_version(languages.GO, used[1], wanted, "select it with GOTOOLCHAIN", report)
+
+
+def _link_node(installed: Interpreter, work_dir: Path) -> Path:
+    """Return a link to Node.js in an otherwise empty folder, which hides no other tool on the PATH."""
+    node = work_dir / installed.release / "node"
+    if not node.is_symlink():
+        node.parent.mkdir()
+        node.symlink_to(installed.path)
+    return node
 
 
 def _select_handler(code: Code, named: str, report: Callable[[str], None]) -> languages.DetectedHandler:
@@ -232,7 +289,11 @@ def resolve_variables(spec: Mapping[str, Any], defaults: Configuration) -> dict[
 
     Variables that reference Secrets are inherited from the shell instead.
     """
-    variables = {**dict(defaults.env), **variables_of(spec.get("env"))}
+    scaling = read_scalars(section(Fields(spec, [], "spec"), "scaling"), "scaling")
+    # No queue-proxy enforces the limit here, so the wrapper does.
+    limit = replace(defaults, **scaling).concurrency_limit
+    concurrency = {"MAX_CONCURRENCY": str(limit)} if limit and limit < _WRAPPER_CONCURRENCY else {}
+    variables = {**dict(defaults.env), **concurrency, **variables_of(spec.get("env"))}
     return {
         name: text or ""
         for name, text in variables.items()
@@ -248,6 +309,7 @@ def _nodejs_command(
     report: Callable[[str], None],
     package_root: Path,
     is_own_server: bool,
+    node: Path,
 ) -> list[str]:
     """Return the command that serves a Node.js function. Raises CommandError.
 
@@ -257,27 +319,27 @@ def _nodejs_command(
 
     def install(stage: str) -> Path | None:
         text = {"Dockerfile": stage.encode()}
-        return install_packages(folder, files, {**build, **text}, work_dir / "wrapper", "node", report)
+        return install_packages(folder, files, {**build, **text}, work_dir / "wrapper", node, report)
 
     main, code, modules = str(work_dir / "wrapper" / "main.js"), work_dir / "code", work_dir / MODULES
     modules.unlink(missing_ok=True)
     text = build["Dockerfile"].decode()
     if stages := _MULTI_STAGE_DOCKERFILE.fullmatch(text):
-        _build_nodejs(folder, package_root, work_dir, files, stages, install, report)
-        return ["node", "--enable-source-maps", main]
+        _build_nodejs(folder, package_root, work_dir, files, stages, install, node, report)
+        return [str(node), "--enable-source-maps", main]
     if warning := stale_build_warning(files):
         report(warning)
     app = None if (package_root / MODULES).exists() else install(text)
     if app and is_own_server:  # Its processes resolve symlinks, and would not find the packages.
         _mirror_project(folder, files, code)
         (code / MODULES).symlink_to(app / "code" / MODULES)
-        return ["node", main]
+        return [str(node), main]
     code.symlink_to(folder)
     if app is None:
-        return ["node", main]
+        return [str(node), main]
     # Node.js looks for packages in the code's parent folders. Here, those are the symlink's parents.
     modules.symlink_to(app / "code" / MODULES)
-    return ["node", "--preserve-symlinks", main]
+    return [str(node), "--preserve-symlinks", main]
 
 
 def _build_nodejs(
@@ -287,6 +349,7 @@ def _build_nodejs(
     files: Mapping[str, Path],
     stages: re.Match[str],
     install: Installer,
+    node: Path,
     report: Callable[[str], None],
 ) -> None:
     """Build the code in a copy of the project, using its installed packages if it has any."""
@@ -304,7 +367,7 @@ def _build_nodejs(
     if modules.exists():
         (code / MODULES).symlink_to(modules)
     report(f"building {folder.name}")
-    child_processes.run(["sh", "-c", build_command], work_dir)
+    child_processes.run(["sh", "-c", build_command], work_dir, {**os.environ, "PATH": prepend_to_path(node)})
     if (
         compiles
         and not modules.exists()

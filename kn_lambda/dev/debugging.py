@@ -38,7 +38,7 @@ class Debugger:
     def wrap(self, command: list[str], handler: str, report: Callable[[str], None]) -> list[str]:
         """Return the command that runs the wrapper under a debugger. Raises CommandError."""
         program, *arguments = command
-        is_nodejs = program == "node"
+        is_nodejs = Path(program).name == "node"
         if not is_nodejs and not Path(program).name.startswith("python"):
             raise CommandError(
                 "--debug supports only Python and Node.js; attach Delve to the process instead",
@@ -85,7 +85,7 @@ def stable_work_dir(folder: Path, name: str) -> Iterator[str]:
 
 def report_path_mapping(command: list[str], folder: Path, code: Path, report: Callable[[str], None]) -> None:
     """Tell the user if Node.js loads the project's files from another path, `code`."""
-    if command[0] == "node" and ("--preserve-symlinks" in command or not code.is_symlink()):
+    if Path(command[0]).name == "node" and ("--preserve-symlinks" in command or not code.is_symlink()):
         mapping = json.dumps({"localRoot": str(folder), "remoteRoot": str(code)})
         report(f"  for breakpoints to bind, add to launch.json: {mapping[1:-1]}")
 

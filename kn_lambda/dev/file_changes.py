@@ -26,7 +26,7 @@ _VENV: Final = "pyvenv.cfg"
 _CODE_SUFFIXES: Final = (".py", ".go", ".jsx", ".tsx", ".java", ".rs", ".sh", *SCRIPTS)
 _MANIFEST: Final = re.compile(
     r"/(?:function\.ya?ml|(?:package|tsconfig)\.json|requirements[^/]*\.txt|pyproject\.toml|go\.mod|Procfile"
-    r"|\.env[^/]*)$"
+    r"|\.env[^/]*|\.(?:python|node)-version|\.nvmrc)$"
 )
 
 Snapshot = Mapping[str, tuple[int, ...]]

@@ -16,9 +16,11 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
+from automation.source.languages import PYTHON, Language
 from kn_lambda import child_processes
 from kn_lambda.config.settings import cache_folder
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.project.gitignore import MODULES
 from kn_lambda.project.monorepo_files import MonorepoDependencies
 from kn_lambda.terminal.output import summarize_names
 
@@ -35,10 +37,15 @@ _DEPENDENCY_FILES: Final = re.compile(
 """Matches files that may declare dependencies."""
 
 
-def find_venv_python(folders: Iterable[Path]) -> Path | None:
-    """Return the interpreter of the first virtual environment in these folders, if there is one."""
-    pythons = (folder / name / "bin" / "python" for folder in folders for name in _VENV_FOLDERS)
-    return next((path for path in pythons if path.exists()), None)
+def find_own_packages(language: Language, folders: Iterable[Path]) -> Path | None:
+    """Return the first node_modules in these folders, or the Python of the first virtual environment."""
+    names = [f"{name}/bin/python" for name in _VENV_FOLDERS] if language is PYTHON else [MODULES]
+    return next((folder / name for folder in folders for name in names if (folder / name).exists()), None)
+
+
+def prepend_to_path(program: Path) -> str:
+    """Return a PATH on which a program comes first."""
+    return os.pathsep.join((str(program.parent), *os.get_exec_path()))
 
 
 def reject_uninstalled_workspace(folder: Path, dependencies: MonorepoDependencies, install_hint: str) -> None:
@@ -59,7 +66,7 @@ def install_packages(
     files: Mapping[str, Path],
     build: Mapping[str, bytes],
     wrapper: Path,
-    interpreter: str,
+    interpreter: Path,
     report: Callable[[str], None],
 ) -> Path | None:
     """Install the project's packages and return the local equivalent of `/app`.
@@ -70,12 +77,12 @@ def install_packages(
     steps = build["Dockerfile"].decode().partition(_END_OF_INSTALL_STEPS)[0]
     if not _INSTALL_STEP.search(steps):
         return None
-    version = child_processes.run([interpreter, "--version"], folder)
+    version = child_processes.run([str(interpreter), "--version"], folder)
     dependency_files = [
         (path, files[path].read_bytes()) for path in sorted(files) if _DEPENDENCY_FILES.search(path)
     ]
     project_cache = cache_folder(os.environ) / "packages" / f"{folder.name}-{_digest(folder)}"
-    app = project_cache / _digest((steps, version, dependency_files))
+    app = project_cache / _digest((steps, version, str(interpreter.resolve()), dependency_files))
     project_cache.mkdir(parents=True, exist_ok=True)
     with (project_cache / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -85,6 +92,11 @@ def install_packages(
             shutil.rmtree(app, ignore_errors=True)
             context = app / "context"
             _create_build_context(context, files, build, wrapper)
+            if (
+                interpreter.name != "node"
+            ):  # Like a base image, it has pip and none of this machine's packages.
+                child_processes.run([str(interpreter), "-I", "-m", "venv", "base"], app)
+                interpreter = app / "base" / "bin" / "python"
             _run_dockerfile_steps(steps, context, app, interpreter)
             shutil.rmtree(context)
         (app / "done").touch()
@@ -115,11 +127,12 @@ def _create_build_context(
     (context / "wrapper").symlink_to(wrapper)
 
 
-def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: str) -> None:
-    """Run a Dockerfile's instructions locally. `python` is mapped to `interpreter`."""
+def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: Path) -> None:
+    """Run a Dockerfile's instructions locally, with `interpreter` first on the PATH."""
     workdir = app
     # pnpm's default layout needs symlinks to be resolved, but node runs with --preserve-symlinks.
     environment = {**os.environ, "npm_config_node_linker": "hoisted", "pnpm_config_node_linker": "hoisted"}
+    environment["PATH"] = prepend_to_path(interpreter)
     for line in steps.splitlines():
         instruction, _, arguments = line.partition(" ")
         if instruction == "WORKDIR":
@@ -137,8 +150,7 @@ def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: str
                 else:
                     shutil.copy(context / name, workdir / target)
         elif instruction == "RUN":
-            script = f'python() {{ "$0" "$@"; }}; {arguments}'
-            child_processes.run(["sh", "-c", script, interpreter], workdir, environment)
+            child_processes.run(["sh", "-c", arguments], workdir, environment)
 
 
 def _link_project_files(folder: Path, code: Path) -> None:

@@ -232,7 +232,9 @@ QUEUE_POSITIONS = [
 IN_THE_QUEUE = "".join(f"  a build is queued: position {at} of 2 in the queue\n" for at in (2, 1))
 OWN_BUILD = {"build_id": BUILDS.build.build_id}
 LOG = stream(waits={"why": "no node"}, message="COPY code", end={})
-BUILT = function_response(after_ready(run(BUILDS, "v1", 0), 50))
+BUILT_STATE = after_ready(run(BUILDS, "v1", 0), 50)
+BUILT = function_response(BUILT_STATE)
+ON_PYTHON = replace(BUILT_STATE, deployment=factories.with_spec(BUILT_STATE.deployment, runtime="python3.13"))
 
 
 def ready(policy):
@@ -280,6 +282,16 @@ def ready(policy):
         "log is unavailable: away\n",
     ),
     (ready(None), 0, "is ready: it receives all traffic (…)\n  next: kn-lambda invoke shop/hello '{}'"),
+    (
+        [reply(), function_response(ON_PYTHON)],
+        0,
+        "\n  its runtime is python3.13\n  next: kn-lambda invoke",
+    ),
+    (
+        [reply(), json_response(**describe(ABORTED) | {"unproven_runtime": "python3.14"})],
+        Exit.FAILED,
+        "exit code 1\nThe platform chose python3.14. If the code needs another version, … --runtime",
+    ),
     (ready(CANARY), 0, "it receives 10% of traffic and advances to 50% automatically after 60 s"),
     (ready(replace(CANARY, pause_seconds=0)), 0, "to be promoted (…)\n  next: kn-lambda promote tp1/parser1"),
 )

@@ -333,3 +333,57 @@ def test_undeclared_packages_are_not_importable(dev):
         [],
         containing("No module named 'yaml'"),
     )
+
+
+@pytest.mark.long
+def test_packages_on_this_machine_stay_hidden_beside_declared_ones(dev, registries):
+    files = returning(1, "import greeting, yaml") | {"requirements.txt": "greeting==1.0.0"}
+    files |= {".python-version": "{}.{}".format(*sys.version_info)}
+    assert dev(files) == ([], containing("No module named 'yaml'"))
+
+
+def test_warns_about_a_start_command_that_only_this_machine_has(dev, tmp_path, monkeypatch):
+    tools = write_files(tmp_path / "tools", {"serve": '#!/bin/sh\nexec python "$@"\n'})
+    (tools / "serve").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tools), prepend=":")
+    files = {"shop.py": SHOP, "requirements.txt": "", "Procfile": "web: MODE=live serve shop.py"}
+    responses, stderr = dev(files, {"Procfile": "web: MODE=own python shop.py"})
+    assert (responses, stderr.count("the image will not have")) == (["live", "own"], 1)
+
+
+@needs("python3.14", "python3.15")
+def test_follows_a_change_of_the_python_version(dev):
+    assert dev(returning("sys.version_info.minor", "import sys"), {".python-version": "3.15"})[0] == [14, 15]
+
+
+def test_reads_the_version_of_a_monorepo(dev, here, monkeypatch):
+    other = "3.12" if sys.version_info.minor == 13 else "3.13"
+    write_files(
+        here, ".git/file", {"common/rates.py": "", "requirements.txt": "six", ".python-version": other}
+    )
+    venv.create(here / ".venv", symlinks=True)
+    monkeypatch.chdir(write_files("orders", returning(1, "import common.rates")))
+    assert dev({}) == ([1], containing(f"a cluster would use python{other}; to match it, recreate"))
+
+
+@needs("node22", "node24")
+def test_child_processes_follow_the_nodejs_version(dev):
+    child = "require('child_process').execSync('node -p process.versions.node')"
+    files = {
+        "parser.js": f"exports.handler = () => [process.versions.node, {child}].map((it) => parseInt(it))"
+    }
+    spec = {"function.yaml": "spec: {runtime: {language: nodejs, version: 24}}"}
+    assert dev(files | {".nvmrc": "22"}, spec)[0] == [[22, 22], [24, 24]]
+
+
+@cases(
+    ("handler", "", None),
+    ("lambda_handler", "", "1"),
+    ("lambda_handler", "scaling: {containerConcurrency: 0}", None),
+    ("lambda_handler", "env: {MAX_CONCURRENCY: 3}", "3"),
+    ("handler", "scaling: {containerConcurrency: 4}", "4"),
+    ("handler", "scaling: {containerConcurrency: 500}", None),
+)
+def test_limits_concurrency_as_deployed(name, spec, expected, dev):
+    code = f"import os\ndef {name}(event, context):\n    return [os.getenv('MAX_CONCURRENCY')]"
+    assert dev({"parser.py": code, "function.yaml": f"spec: {{{spec}}}"})[0] == [[expected]]

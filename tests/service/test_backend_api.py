@@ -75,6 +75,38 @@ async def test_outcome_tells_failures_that_the_phase_hides(world):
     assert (await world.outcome(crashing)).startswith("failed: Revision 2 was aborted")
 
 
+ADVICE = "\nThe platform chose python3.14. If the code needs another version, set spec.runtime.version"
+
+
+@pytest.mark.parametrize(
+    ("files", "runtime", "is_advised"),
+    [
+        ({}, {}, True),
+        ({"pyproject.toml": "project.requires-python = '>=3.9'"}, {}, True),
+        ({".python-version": "3.14"}, {}, False),
+        ({}, {"language": "python", "version": "3.14"}, False),
+    ],
+)
+async def test_first_failures_suggest_a_version_unless_it_was_chosen(world, files, runtime, is_advised):
+    async def submit(number):
+        source = await world.upload(files | {"handler.py": handler(number)})
+        return await world.command("function.deploy", {"spec": {"source": source, "runtime": runtime}})
+
+    unbuilt = await submit(1)
+    world.fail_build(SimpleNamespace(fields=unbuilt.json()), message="no wheel", exit_code=1)
+    assert (ADVICE in await world.outcome(unbuilt)) is is_advised
+
+    crashing = await submit(2)
+    world.complete(SimpleNamespace(fields=crashing.json()))
+    world.fail("module 'ast' has no attribute 'Str'")
+    outcome = await world.outcome(crashing)
+    assert (outcome.startswith("failed: Revision 1 failed"), ADVICE in outcome) == (True, is_advised)
+
+    await submit(3)
+    world.settle()
+    assert world.describe()["unproven_runtime"] is None
+
+
 async def test_replaced_deployment_is_never_ready(world):
     replaced = await world.submit(1)
     await world.submit(2)

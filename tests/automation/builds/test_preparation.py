@@ -80,6 +80,28 @@ def test_project_version_overrides_base_image(image, version, runtime):
 
 
 @cases(
+    ("local", b"", ["the local platform uses python3.11, but a cluster would use python3.14"]),
+    ("local", b"3.11", []),
+    ("local", b"3.13", []),
+    ("dev", b"", []),
+)
+def test_local_platform_says_once_that_a_cluster_uses_another_version(name, version, notes):
+    store, build = MemoryStore(), BuildSettings(python_image="python:3.11-slim")
+    store.objects = {("code", f"{SHARED}parser.py"): CODE, ("code", f"{SHARED}.python-version"): version}
+    platform = settings(environment=name, source_bucket="code", context_bucket="contexts", build=build)
+    deployed = factories.with_spec(factories.running().deployment, runtime="", default_runtime="python3.11")
+    for base, expected in ((None, notes), (deployed, [])):
+        preparation = prepare(CodeRequest(event=factories.start(), base=base), store, platform, WRAPPERS)
+        preparation.close()
+        assert list(preparation.notes) == expected
+
+
+def test_plan_of_a_new_function_names_the_runtime(world):
+    summary = world.do(factories.dry(world.function_deploy(code={"parser.py": CODE}))).fields["summary"]
+    assert {"about": "runtime", "text": "python3.14", "attention": False} in summary
+
+
+@cases(
     ("parser.py", b"", "parser.py … is empty"),
     (".python-version", b"2.7\n", ".python-version requires python 2.7; … 3.15; …python3.14"),
 )
