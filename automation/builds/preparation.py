@@ -114,7 +114,9 @@ def prepare(
             resolved_event = replace(event, runtime=tools.runtime or None)
             default = "" if tools.runtime else runtime_of_image(detected.language, context.base_image)
             if detected.language is not GO:  # go.mod selects its version, and newer compilers are compatible.
-                constraints = version_constraints(all_files, detected.language, located.entry)
+                constraints = (
+                    [] if event.runtime else version_constraints(all_files, detected.language, located.entry)
+                )
                 accepted = list_accepted_versions(detected.language, constraints)
                 is_runtime_default = not event.runtime and len(accepted) > 1
                 if settings.environment == "local":
@@ -189,11 +191,8 @@ def _compare_with_cluster(
     except InvalidEvent as error:
         return f"a cluster would reject the code: {error.message}"
     expected = detected.language.name + version
-    return (
-        ""
-        if runtime == expected
-        else f"the local platform uses {runtime}, but a cluster would use {expected}"
-    )
+    note = f"the local platform uses {runtime}, but a cluster would use {expected}"
+    return "" if runtime == expected else note
 
 
 def _report_unused_manifest(event: BuildRequest, code: Code) -> tuple[str, ...]:

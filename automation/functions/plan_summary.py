@@ -292,7 +292,7 @@ def _replacement_lines(
 
 def _runtime_lines(old: Deployment | None, new: Deployment) -> Iterator[SummaryLine]:
     before, after = old and old.spec.runtime, new.spec.runtime
-    if old is None and new.spec.image_runtime:
+    if old is None and new.content_hash and new.spec.image_runtime:
         yield SummaryLine(about="runtime", text=new.spec.image_runtime)
     elif before and after and before != after:
         yield SummaryLine(about="runtime", text=f"changes from {before} to {after}", attention=True)

@@ -50,7 +50,7 @@ def select_interpreter(
 
     `packages` is the project's own node_modules, or the Python of its virtual environment.
     """
-    constraints = version_constraints(code, language, entry)
+    constraints = [] if runtime else version_constraints(code, language, entry)
     try:
         wanted = select_cluster_version(language, runtime, constraints)
     except InvalidEvent as error:

@@ -92,9 +92,8 @@ def install_packages(
             shutil.rmtree(app, ignore_errors=True)
             context = app / "context"
             _create_build_context(context, files, build, wrapper)
-            if (
-                interpreter.name != "node"
-            ):  # Like a base image, it has pip and none of this machine's packages.
+            if interpreter.name != "node":
+                # Like a base image, this environment has pip and none of this machine's packages.
                 child_processes.run([str(interpreter), "-I", "-m", "venv", "base"], app)
                 interpreter = app / "base" / "bin" / "python"
             _run_dockerfile_steps(steps, context, app, interpreter)

@@ -232,9 +232,8 @@ QUEUE_POSITIONS = [
 IN_THE_QUEUE = "".join(f"  a build is queued: position {at} of 2 in the queue\n" for at in (2, 1))
 OWN_BUILD = {"build_id": BUILDS.build.build_id}
 LOG = stream(waits={"why": "no node"}, message="COPY code", end={})
-BUILT_STATE = after_ready(run(BUILDS, "v1", 0), 50)
-BUILT = function_response(BUILT_STATE)
-ON_PYTHON = replace(BUILT_STATE, deployment=factories.with_spec(BUILT_STATE.deployment, runtime="python3.13"))
+BUILT = function_response(after_ready(run(BUILDS, "v1", 0), 50))
+ON_PYTHON = factories.with_spec(factories.running(), runtime="python3.13")
 
 
 def ready(policy):

@@ -358,11 +358,10 @@ def test_follows_a_change_of_the_python_version(dev):
 
 def test_reads_the_version_of_a_monorepo(dev, here, monkeypatch):
     other = "3.12" if sys.version_info.minor == 13 else "3.13"
-    write_files(
-        here, ".git/file", {"common/rates.py": "", "requirements.txt": "six", ".python-version": other}
-    )
+    write_files(here, ".git/file", {"requirements.txt": "six", ".python-version": other})
     venv.create(here / ".venv", symlinks=True)
-    monkeypatch.chdir(write_files("orders", returning(1, "import common.rates")))
+    write_files(*here.glob(".venv/lib/python*/site-packages"), {"six.py": ""})
+    monkeypatch.chdir(write_files("orders", returning(1, "import six")))
     assert dev({}) == ([1], containing(f"a cluster would use python{other}; to match it, recreate"))
 
 

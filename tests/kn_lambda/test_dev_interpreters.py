@@ -36,7 +36,8 @@ def select(tmp_path, monkeypatch):
             packages,
             lambda text: messages.append(text),
         )
-        assert (found := select_interpreter(*arguments)) == select_interpreter(*arguments)
+        found = select_interpreter(*arguments)
+        assert select_interpreter(*arguments) == found
         return found.version, messages
 
     return run
