@@ -59,7 +59,9 @@ def list_undone_upgrades(plan: ReplyJson) -> list[str]:
 def notes_of(reply: ReplyJson) -> list[str]:
     """Return a reply's notes. They include the lines about events, unless a plan shows those."""
     events = () if reply["status"] in ("planned", "parked") else reply.get("events", ())
-    return [sanitize(note) for note in (*(reply.get("reply") or reply).get("notes", ()), *events)]
+    # A plan has the notes on the code, and its predicted reply has those on the settings.
+    notes = dict.fromkeys((*(reply.get("reply") or reply).get("notes", ()), *reply.get("notes", ())))
+    return [sanitize(note) for note in (*notes, *events)]
 
 
 def print_reply(reply: ReplyJson, output: Output, names: list[str], service: Service | None = None) -> Exit:

@@ -11,6 +11,7 @@ import pytest
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
 from kn_lambda.api.client import Service
+from kn_lambda.deployments.plans import notes_of
 from kn_lambda.errors import Exit
 from kn_lambda.project.applications import find_application
 from kn_lambda.project.durable_functions import infer_durable_spec
@@ -299,6 +300,11 @@ def test_reports_progress_once_and_outcome(answers, status, reported, deploy, se
     result = deploy("--image f:1", *answers)
     assert (result.status, result.err) == (status, containing(reported))
     assert not (status and result.out), "a script gets no address of what has failed"
+
+
+def test_plan_shows_the_notes_on_its_settings_and_its_code():
+    plan = {"status": "planned", "notes": ["on the code"], "reply": {"notes": ["on the settings"]}}
+    assert notes_of(plan) == ["on the settings", "on the code"]
 
 
 def test_build_log_stops_at_timeout(deploy, server):
