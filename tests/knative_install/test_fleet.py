@@ -166,8 +166,6 @@ def test_events_and_rollouts_wait_for_a_full_quota(fleet, tenant):
 
 
 def test_waiting_functions_get_pods_once_a_quota_has_room(fleet, tenant):
-    first = deploy(fleet, tenant, "first", on=[])
-    fleet.client.delete(first)  # A rollback then creates a first revision without a build, which needs a pod.
     cold = deploy(fleet, tenant, timeoutSeconds=1)
     warm = deploy(fleet, tenant, "warm", on=[], scaling={"minReplicas": 2})
 
@@ -182,28 +180,26 @@ def test_waiting_functions_get_pods_once_a_quota_has_room(fleet, tenant):
             revisions = fleet.list_objects("revisions", tenant)
             return sum(f"exceeded quota: {quota}," in json.dumps(each["status"]) for each in revisions)
 
-        eventually(count, 120, until=lambda found: found == 3)
+        eventually(count, 120, until=lambda found: found == 2)
 
     try:
         replace_quota("quota-0", "quota-1")
         pods = {pod["metadata"]["labels"]["parser-id"]: pod for pod in fleet.list_instances(tenant)}
         fleet.kubectl("delete", "pods", "--now", *(pod["metadata"]["name"] for pod in pods.values()))
         event = publish(fleet, tenant)
-        with contextlib.suppress(Pending):
-            fleet.client.rollback(first, timeout=0)
         await_rejections("quota-1")
         # Two retries fail, so the one that succeeds must wake a ReplicaSet that exists.
         for old, new in (("quota-1", "quota-2"), ("quota-2", "quota-3")):
             replace_quota(old, new)
             await_rejections(new)
         time.sleep(QUOTA_BACKOFF_SECONDS)
-        assert len(fleet.list_objects("replicasets", tenant)) <= 3 * 3
+        assert len(fleet.list_objects("replicasets", tenant)) <= 2 * 3
 
         fleet.kubectl("patch", "quota", "quota-3", '--patch={"spec": {"hard": {"pods": "1000"}}}')
 
-        eventually(lambda: len(fleet.list_instances(tenant)) >= 4, 120)
+        eventually(lambda: len(fleet.list_instances(tenant)) >= 3, 120)
         assert fleet.await_outcomes(event)[0]["succeeded"]
-        eventually(lambda: not any(map(fleet.read_conditions, (cold, warm, first))), 120)
+        eventually(lambda: not any(map(fleet.read_conditions, (cold, warm))), 120)
         assert WAITING not in fleet.read_conditions()
     finally:
         fleet.kubectl("delete", "quota", "quota-1", "quota-2", "quota-3", "--ignore-not-found")

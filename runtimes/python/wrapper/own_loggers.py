@@ -29,8 +29,9 @@ def protect(own_handler: logging.Handler, root_handler: logging.Handler, level: 
 
 def list_handlers() -> set[logging.Handler]:
     """Return the handlers of these loggers and of the root logger."""
-    root: Any = logging.getLogger(_FUNCTION).parent
-    return {root.own_handler, *root.handlers, *logging.root.handlers}
+    root: object = logging.getLogger(_FUNCTION).parent
+    own_handlers = (root.own_handler, *root.handlers) if isinstance(root, _Root) else ()
+    return {*own_handlers, *logging.root.handlers}
 
 
 def extra_of(record: logging.LogRecord) -> dict[str, Any]:
