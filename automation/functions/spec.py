@@ -4,7 +4,7 @@ A build and a deployment each hold one Spec, and the function has no settings of
 is blocked or is rolled back therefore leaves nothing behind that would have to be undone.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from automation.events.configuration import EMPTY_CONFIGURATION, Configuration
@@ -25,8 +25,8 @@ class Spec:
     """What names the runtime and would undo an upgrade, such as `function.yaml`. None if not recorded."""
     default_runtime: str = ""
     """If `runtime` is empty, the one that the environment's base image or go.mod has selected."""
-    is_runtime_default: bool = False
-    """Whether the event and the project's files have left the choice of a version to the platform."""
+    is_runtime_default: bool = field(default=False, compare=False)
+    """Whether the event and the project's files have left the version to the platform. It only informs."""
     jobs: JobLimits | None = None
     """Limits of Job runs, or None if Jobs are disabled."""
     from_file: tuple[str, ...] = ()
