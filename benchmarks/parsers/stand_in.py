@@ -4,17 +4,20 @@ The stand-in responds at the gateway's address. It uses the Python wrapper's own
 invocation records, and logs a line for each event. The platform therefore works as it does with real pods.
 """
 
+import asyncio
 import bisect
+import contextlib
 import datetime
 import json
 import logging
 import time
 from collections import deque
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 from unittest.mock import patch
 
+import aiohttp
 import uvloop
 from aiohttp import web
 
@@ -35,7 +38,7 @@ from runtimes.python.wrapper.call_failures import Outcome
 from runtimes.python.wrapper.context import Context, Trace
 from runtimes.python.wrapper.http11 import Request
 from runtimes.python.wrapper.kept_calls import InvocationRecorder, RecordingSettings
-from runtimes.python.wrapper.records import RecordSender
+from runtimes.python.wrapper.records import BATCH_SECONDS, RecordSender, _Batch
 from runtimes.python.wrapper.settings import Settings
 
 TENANTS: Final = tuple(f"c{number:03}" for number in range(1000))
@@ -43,6 +46,40 @@ _MAX_LOG_LINES: Final = 600
 _DURATION_MS: Final = 0.1
 _pods: dict[str, "StandInPod"] = {}
 """By the name of their Knative Service."""
+
+
+class _Recorder(InvocationRecorder):
+    def _run(self) -> None:
+        """The sender flushes it. Two threads for each pod would spend their time waiting for the GIL."""
+
+
+class _Sender(RecordSender):
+    """Sends the batches from the event loop."""
+
+    def __init__(self, url: str, pod: str) -> None:
+        super().__init__(url, pod)
+        self.recorder = _Recorder(RecordingSettings(), self)
+        self.has_records = asyncio.Event()
+        self._task = asyncio.create_task(self._send_batches())
+
+    def _run(self) -> None:
+        """See `_send_batches`."""
+
+    async def _send_batches(self) -> None:
+        while await self.has_records.wait():
+            await asyncio.sleep(BATCH_SECONDS)
+            self.has_records.clear()
+            self.recorder.flush()
+            body, self._batch = self._batch.encode(), _Batch()
+            with contextlib.suppress(aiohttp.ClientError, TimeoutError):
+                async with _open_session().post(self._url, data=body, headers=self._headers) as response:
+                    interval = float(response.headers.get("Knative-Lambda-Interval", 0))
+                await asyncio.sleep(interval - BATCH_SECONDS)
+
+
+@cache
+def _open_session() -> aiohttp.ClientSession:
+    return aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=60))
 
 
 class StandInPod:
@@ -54,8 +91,7 @@ class StandInPod:
         namespace, name = key(pod)
         service = label(pod, SERVICE_LABEL)
         self._settings = Settings(service, namespace, label(pod, "third-party-id"), label(pod, "parser-id"))
-        self._sender = RecordSender(Addresses.load(data).service + invocation_records.PATH, name)
-        self._recorder = InvocationRecorder(RecordingSettings(), self._sender)
+        self._sender = _Sender(Addresses.load(data).service + invocation_records.PATH, name)
         self._lines = deque[str](maxlen=_MAX_LOG_LINES)
         # The image is prebuilt, which saves the builds. Only built images get this annotation.
         annotations = invocation_records.annotations(sends_records=True)
@@ -89,8 +125,9 @@ class StandInPod:
         )
         result = json.dumps({"block": call.data["block"], "eventEntries": call.data["logs"][:1]})
         outcome = Outcome(result, None, _DURATION_MS / 1000)
-        self._recorder.add(request, call.data, context, outcome)
+        self._sender.recorder.add(request, call.data, context, outcome)
         self._sender.add(context, _DURATION_MS, None)
+        self._sender.has_records.set()
         self._log(context)
         reply = replies.build_reply(context, outcome, memory_used_mb=20, debug=False)
         return web.Response(body=reply.body, headers=dict(line.split(": ", 1) for line in reply.headers))
