@@ -9,7 +9,7 @@ import enum
 import functools
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Final
@@ -20,13 +20,15 @@ from automation.source.entry_points import EventHandler, Likelihood
 from automation.source.handler_files import DEFAULT_HANDLER, SCRIPTS, TYPESCRIPT
 from automation.source.languages import GO, NODEJS, PYTHON, Language
 from automation.source.nodejs_modules import Script
-from automation.source.python_modules import Import, Modules
+from automation.source.python_modules import Import, Modules, names_in
 from automation.source.web_detection import Detector
 from kn_common import textfiles
 
 _STEMS: Final = ("parser", "main", "handler", "index", "lambda_function")
 _MAX_FILES: Final = 200
 _MAX_BYTES: Final = 2 * CHUNK_BYTES
+_MAX_TRACED_CANDIDATES: Final = 5
+"""Indirect imports are followed from this many candidates, because that reads further files."""
 _MAX_NESTED_FILES: Final = 10
 _MAX_NESTED_BYTES: Final = CHUNK_BYTES // _MAX_NESTED_FILES
 _NESTED_ENTRY: Final = re.compile(
@@ -73,8 +75,11 @@ class Candidate:
         return _order_by_name(self.entry)
 
 
-def rank_candidates(code: Code, language: str | None, preferred: str = "") -> list[Candidate]:
-    """Return the candidates, best first. `preferred` is the file that the names select, which wins a tie."""
+def rank_candidates(code: Code, language: str | None, preferred: str, running: str) -> list[Candidate]:
+    """Return the candidates, best first. `preferred` is the file that the names select, which wins a tie.
+
+    `running` is the file that a deployed function runs. It never becomes a helper, so the function keeps it.
+    """
     main = find_main(code)
     paths = list_searched_files(code, language, preferred, main)
     reader = _Reader(_read_sources(code, paths), preferred)
@@ -82,10 +87,11 @@ def rank_candidates(code: Code, language: str | None, preferred: str = "") -> li
     if any(each.entry == preferred for each in found) and all(each.rank < Rank.HANDLER for each in found):
         # A handler that does not import the fallback may belong to a vendored package.
         found += [each for each in find_nested_handlers(code, language, found) if preferred in each.imports]
-    found = [
-        replace(each, rank=Rank.HELPER) if any(_is_helper(each, other) for other in found) else each
-        for each in found
-    ]
+    users = [each for each in found if each.rank][:_MAX_TRACED_CANDIDATES] if len(found) > 1 else []
+    helpers = {path for user in users for path in reader.list_helpers(user, found, main)} - {running}
+    found = [replace(each, rank=Rank.HELPER) if each.entry in helpers else each for each in found]
+    helpers = {each.entry for each in found for user in found if _is_helper(each, user)} - {running}
+    found = [replace(each, rank=Rank.HELPER) if each.entry in helpers else each for each in found]
     distinct: list[Candidate] = []
     for each in sorted(found, key=lambda each: -each.rank):
         if not any(_is_same_module(each.entry, other.entry, main) for other in distinct):
@@ -166,13 +172,17 @@ def _read_sources(code: Code, paths: Sequence[str]) -> Code:
 def _is_helper(candidate: Candidate, user: Candidate) -> bool:
     """Return whether a candidate is imported by one that looks at least as much like an entry point."""
     if candidate.entry not in user.imports or user.entry in candidate.imports:
-        return False
+        return False  # A cycle does not show which file serves the other.
     is_plausible = candidate.is_certain or candidate.is_conventional
     if user.rank is Rank.HELPER or (user.rank < candidate.rank and is_plausible):
-        return False
-    if candidate.is_certain:
+        return False  # Scripts and tools also import the real handler.
+    if candidate.is_certain:  # Only another event handler wraps one, and its name must be no worse.
         return user.is_certain and (user.is_conventional or not candidate.is_conventional)
     return user.is_certain or user.is_conventional
+
+
+def _is_parser(path: str) -> bool:
+    return PurePosixPath(path).stem == "parser"
 
 
 def _is_same_module(first: str, second: str, main: str) -> bool:
@@ -209,6 +219,7 @@ class _Reader:
     def __init__(self, code: Code, preferred: str) -> None:
         self._preferred = preferred
         self._code, self._python = code, python_applications.Project(Modules(code))
+        self._list_imports = functools.cache(self._read_imports)
 
     def inspect(self, path: str, *, is_expected: bool) -> Candidate | None:
         """Return a file as a candidate. Only an expected file gets the benefit of the doubt."""
@@ -222,6 +233,35 @@ class _Reader:
             return self._inspect_module(path)
         return self._inspect_script(path, is_expected=is_expected)
 
+    def list_helpers(self, user: Candidate, candidates: Sequence[Candidate], main: str) -> Iterator[str]:
+        """Yield the files of the candidates that serve another one, which imports them directly or not."""
+        imports = user.imports | self._trace_imports(user)
+        is_entry = user.is_conventional or user.entry == main or user.function == "parse"
+        for each in (each for each in candidates if each.entry in imports and each is not user):
+            # Parameters prove nothing here: a parser's helper often handles one `event` of a block.
+            is_outranked = is_entry and not each.is_conventional
+            if user.entry in imports and user.entry in each.imports | self._trace_imports(each):
+                # In a cycle, the file that uses the other's function is the entry point.
+                text = handler_files.strip_python_literals(self._code.text(each.entry))
+                if is_outranked and not re.search(rf"(?<!JSON\.)(?<!urllib\.)\b{user.function}\b", text):
+                    yield each.entry
+            elif is_outranked or _is_parser(user.entry) or _is_helper(each, replace(user, imports=imports)):
+                yield each.entry
+
+    def _trace_imports(self, user: Candidate) -> set[str]:
+        """Return what a candidate's helpers import. That includes its own file if there is a cycle."""
+        files = handler_files.reachable_files(
+            self._code,
+            user.entry,
+            lambda path: set(user.imports) if path == user.entry else self._list_imports(path),
+        )
+        return {imported for path in files[1:] for imported in self._list_imports(path)}
+
+    def _read_imports(self, path: str) -> set[str]:
+        if path.endswith(".py"):
+            return self._python.modules.imported_files(path)
+        return Script(self._code, path).imported_files()
+
     def _inspect_module(self, path: str) -> Candidate | None:
         module = self._python.modules.get(path)
         if module is None:  # It is too large to parse.
@@ -233,17 +273,27 @@ class _Reader:
             return _choose_function(
                 path, [EventHandler(path, name, Likelihood.POSSIBLE) for name in names], set()
             )
-        found = _choose_function(
-            path, self._python.list_handlers(path), self._python.modules.imported_files(path)
-        )
+        handlers = self._python.list_handlers(path)
+        imported = {
+            each.name
+            for each in handlers
+            if all(isinstance(value, Import) for value in module.bindings.get(each.name, ()))
+        }
+        own = {each.name for each in handlers if _rank(each)} - imported
+        # A script that runs another file's handler locally does not make that file its helper.
+        is_script = bool(module.main_block) and own <= {"main"} and not _is_parser(path)
+        called = imported.intersection(name for each in module.statements for name in names_in(each))
+        if own and not is_script and called:
+            # After `from transfer import handler`, the wrapper would call the helper instead of `parse`.
+            helpers = [EventHandler(path, name, Likelihood.UNLIKELY) for name in sorted(called)]
+            handlers = helpers + [each for each in handlers if each.name not in called]
+        found = _choose_function(path, handlers, self._list_imports(path))
         if found is None:
             return None
-        # A script that runs another file's handler locally does not make that file its helper.
-        is_imported = all(isinstance(value, Import) for value in module.bindings.get(found.function, ()))
-        if is_imported and not found.is_certain:
+        if found.function in imported and not found.is_certain:
             found = replace(found, rank=min(found.rank, Rank.FALLBACK))
-        is_runner = is_imported or (module.main_block and not found.is_certain)
-        return replace(found, imports=frozenset()) if is_runner else found
+        is_runner = found.function in imported or (is_script and not found.is_certain)
+        return replace(found, imports=frozenset()) if is_runner and not _is_parser(path) else found
 
     def _inspect_script(self, path: str, *, is_expected: bool) -> Candidate | None:
         code = self._code
@@ -271,6 +321,5 @@ class _Reader:
         )
 
     def _reaches_handler(self, path: str) -> bool:
-        load = functools.cache(functools.partial(Script, self._code))
-        reachable = handler_files.reachable_files(self._code, path, lambda each: load(each).imported_files())
-        return any(DEFAULT_HANDLER in load(each).exports for each in reachable)
+        reachable = handler_files.reachable_files(self._code, path, self._list_imports)
+        return any(DEFAULT_HANDLER in Script(self._code, each).exports for each in reachable)

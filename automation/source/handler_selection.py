@@ -62,27 +62,29 @@ def select(
     version: int | None = DETECTION_VERSION,
 ) -> Selection:
     """Return the entry point. `running` and `version` are the serving revision's. Raises UnknownLanguage."""
-    if named or code.start_command:
+    if named or code.start_command:  # What the user declares needs no guess.
         return Selection(_locate_named(code, language, named, running, by_definition=by_definition))
     by_name, rejection = None, UnknownLanguage()
     try:
         if running:
             by_name, is_kept = existing_functions.detect(code, language, running, is_legacy=version is None)
+            # `existing_functions` has the last word on web applications and on earlier releases' choices.
             if is_kept or (by_name.web and running.startswith(WEB)):
                 return Selection(by_name, None if is_kept else DETECTION_VERSION)
         else:
             by_name = languages.detect(code, language)
     except UnknownLanguage as error:
-        rejection = error
+        rejection = error  # A definition or the running entry may still identify the handler.
     preferred = by_name.entry if by_name and not by_name.web and by_name.language is not DOCKERFILE else ""
-    ranked = handler_candidates.rank_candidates(code, language, preferred)
-    may_choose = by_definition or by_name is None or _is_rejected(code, by_name)
     kept = _locate_running(code, language, running, version)
+    ranked = handler_candidates.rank_candidates(code, language, preferred, kept.entry if kept else "")
+    # Without `defaults: v0.5`, definitions count only where the names would fail the deployment.
+    may_choose = by_definition or by_name is None or _is_rejected(code, by_name)
     if not (by_name or kept) and ranked and _has_web_member(code, language):
         raise rejection  # The caller serves that member, and not a script beside it.
     if kept and by_name and not _stays(code, kept, ranked, preferred, version, may_choose=may_choose):
         kept = None
-    if kept and by_name and kept.entry == preferred:
+    if kept and by_name and kept.entry == preferred:  # Its reason mentions an unused start command.
         kept = replace(kept, reason=by_name.reason)
     chosen = kept or (_choose(code, language, ranked, by_name) if may_choose else None) or by_name
     if chosen is None:
@@ -165,7 +167,11 @@ def _locate_running(
         # A function that no analysis can see may still work.
         is_gone = match.language is GO or version == _RUNS_HANDLER or _is_rejected(code, match)
         return None if is_gone else match
-    if version == _RUNS_HANDLER:
+    if function == found.shadowed_by == DEFAULT_HANDLER and not handler_files.defines(
+        code, match.entry, function
+    ):
+        return match  # It runs a handler that the file gets from `import *`.
+    if version == _RUNS_HANDLER:  # A fallback that remains in the file does not replace a lost handler.
         return _to_handler(found) if found.rank is Rank.HANDLER else None
     if function == DEFAULT_HANDLER or match.language is GO:
         return match
@@ -184,7 +190,7 @@ def _stays(
     """Return whether the running entry takes precedence over the file that the names select."""
     if preferred == kept.entry:
         return True
-    if kept.language is DOCKERFILE:
+    if kept.language is DOCKERFILE:  # Where the names decide, a new handler file replaces it.
         return may_choose
     ranks = {each.entry: each.rank for each in ranked}
     if not preferred:  # `existing_functions` has already weighed it against a web application.
@@ -224,6 +230,7 @@ def _choose(
         if each.rank is best.rank
         and (each.name_order == best.name_order or language_of(each.entry) is not language_of(best.entry))
     ]
+    # A tie is an error, unless the names or package.json break it.
     if len(rivals) > 1 and best.entry not in (by_name and by_name.entry, handler_candidates.find_main(code)):
         if by_name is None and len({language_of(each.entry) for each in rivals}) > 1:
             return None  # The rejection asks for the language.

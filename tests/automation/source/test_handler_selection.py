@@ -102,6 +102,72 @@ def test_all_stacks_agree(files, entry):
     assert (selected(files), selected(files, by_definition=False)) == (entry, entry)
 
 
+TRANSFER, TRANSFER_JS = {"transfer.py": PY}, {"transfer.js": "exports.handler = (event) => event.amount;"}
+USES_TRANSFER, USES_TRANSFER_JS = f"import transfer\n{PARSE}", f"require('./transfer');\n{PARSE_JS}"
+CALLS_HANDLER = "from transfer import handler\ndef parse(block): return [handler(each) for each in block]\n"
+BY_MAIN = TRANSFER_JS | package("blocks.js") | {"blocks.js": USES_TRANSFER_JS}
+
+
+@cases(
+    direct=(TRANSFER | {"parser.py": USES_TRANSFER}, "parser.py"),
+    indirect=(TRANSFER | {"parser.py": f"import a\n{PARSE}", "a.py": "import transfer"}, "parser.py"),
+    relative=(TRANSFER | {"parser.py": f"from . import transfer\n{PARSE}"}, "parser.py"),
+    package=(
+        TRANSFER
+        | {"parser.py": f"from lib import a\n{PARSE}", "lib/__init__.py": "from .b import a"}
+        | {"lib/b.py": "from transfer import handler as a"},
+        "parser.py",
+    ),
+    imported_by_name=(TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.py parse"),
+    imported_by_star=(TRANSFER | {"parser.py": CALLS_HANDLER.replace("handler", "*", 1)}, "parser.py parse"),
+    imported_into_main=(TRANSFER | {"main.py": CALLS_HANDLER.replace("parse", "main")}, "main.py main"),
+    reexported_parser=(TRANSFER | {"parser.py": "from a import parse", "a.py": USES_TRANSFER}, "parser.py"),
+    runnable_parser=(TRANSFER | {"parser.py": USES_TRANSFER + LOCAL_RUN}, "parser.py"),
+    runnable_main=(TRANSFER | {"main.py": USES_TRANSFER + LOCAL_RUN}, "main.py"),
+    any_file_name=(TRANSFER | {"blocks.py": USES_TRANSFER}, "blocks.py"),
+    helper_named_handler=({"parser.py": f"import handler\n{PARSE}", "handler.py": PY}, "parser.py"),
+    helper_with_context=({"parser.py": USES_TRANSFER, "transfer.py": LAMBDA}, "parser.py"),
+    cycle=({"parser.py": USES_TRANSFER, "transfer.py": f"from parser import ABI\n{PY}"}, "parser.py"),
+    long_cycle=(
+        {"parser.py": f"import a\n{PARSE}", "a.py": "import b", "b.py": f"import parser\n{PY}"},
+        "parser.py",
+    ),
+    cycle_from_handler=({"parser.py": f"import app\n{PARSE}", "app.py": IMPORT + PY}, "app.py"),
+    unrelated_cycle=(
+        {"parser.py": f"import a, handler\n{PARSE}", "a.py": "import parser", "handler.py": PY},
+        "parser.py",
+    ),
+    indirect_handler=(TRANSFER | {"app.py": f"import a\n{PY}", "a.py": "import transfer"}, "app.py"),
+    local_runner=(TRANSFER | {"main.py": CALLS_HANDLER.replace("parse", "main") + LOCAL_RUN}, "transfer.py"),
+    script=(TRANSFER_JS | {"parser.js": USES_TRANSFER_JS}, "parser.js"),
+    default_export=(
+        TRANSFER_JS
+        | {"index.js": "require('./a'); module.exports = (b) => b", "a.js": "require('./transfer')"},
+        "index.js",
+    ),
+    script_cycle=(
+        {"parser.js": USES_TRANSFER_JS, "transfer.js": f"require('./parser'); JSON.parse('1');\n{JS}"},
+        "parser.js",
+    ),
+    package_main=(BY_MAIN, "blocks.js"),
+)
+def test_parser_runs_instead_of_its_helper(files, entry):
+    assert selected(files) == entry
+
+
+@cases(
+    (TRANSFER | {"parser.py": USES_TRANSFER}, "transfer.handler", 2, "transfer.py"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER.replace("handler", "*", 1)}, "parser.handler", 2, "parser.py"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.handler", 1, "parser.py"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.parse", 1, "parser.py parse"),
+    (BY_MAIN, "transfer.handler", 2, "transfer.js"),
+)
+def test_redeployment_keeps_a_running_helper(files, running, version, entry):
+    for _ in range(2):
+        assert selected(files, running=running, version=version) == entry
+        version = select(code(files), running=running, version=version).version
+
+
 @cases(
     (HELPER | {"a.py": PY, "b.py": PY}, "for a.py, set `handler: a.handler`; for b.py"),
     ({"main.py": PY, "index.js": JS}, "are in different languages"),
