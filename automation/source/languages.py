@@ -448,7 +448,7 @@ def _runnable_entry(code: Code, entry: str, handler: str) -> str:
     is_runnable = (
         is_handler
         and not nodejs_build_scripts.is_build_tool(code, entry)
-        and typescript.runs_without_compiling(code, entry)
+        and typescript.is_loadable(code, entry)
     )
     has_default_handler = not handler and handler_files.defines(code, entry, handler_files.DEFAULT_HANDLER)
     return (

@@ -48,8 +48,9 @@ from automation.source.start_commands import find_start_command
 from automation.source.typescript import (
     COMPILER,
     TYPESCRIPT_COMPILER,
+    Compilation,
+    choose_compilation,
     needs_decorator_metadata,
-    runs_without_compiling,
 )
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
@@ -107,11 +108,14 @@ def generate_files(
     has_shared_typescript = any(
         path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in repository if folder
     )
-    needs_compile = not (needs_build or is_server) and (
-        not runs_without_compiling(code, entry, tools.base_image)
-        or (has_shared_typescript and entry.endswith(TYPESCRIPT))
-    )
-    handler = named or f"{_stem(entry) if is_generated or needs_compile else _module(code, entry)}.handler"
+    if needs_build or is_server or not entry.endswith(TYPESCRIPT):
+        compilation = Compilation.NONE
+    elif has_shared_typescript:
+        compilation = Compilation.FULL
+    else:
+        compilation = choose_compilation(code, entry, tools.base_image, repository)
+    is_renamed = is_generated or compilation is Compilation.FULL
+    handler = named or f"{_stem(entry) if is_renamed else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
         raise InvalidManifest(f"the path of the handler file {entry} must not contain spaces; rename it")
     has_git = not _WITHOUT_GIT.search(tools.base_image)
@@ -133,9 +137,12 @@ def generate_files(
         manifests = {f"manifests/unprepared/{path}": data for path, data in packages.unprepared.items()}
         manifests |= {f"manifests/own/{path}": root.project[path] for path in packages.unprepared}
     build_stage = ""
-    if needs_compile:
+    if compilation is not Compilation.NONE:
         build_stage = _typescript_stage(
-            tools, posixpath.join(folder, entry), metadata=needs_decorator_metadata(repository or code)
+            tools,
+            posixpath.join(folder, entry),
+            compilation,
+            metadata=needs_decorator_metadata(repository or code),
         )
     if needs_build:
         dev_packages = project_packages_for(development=True)
@@ -270,15 +277,16 @@ def _build_script_stage(
     )
 
 
-def _typescript_stage(tools: Toolchain, entry: str, *, metadata: bool) -> str:
+def _typescript_stage(tools: Toolchain, entry: str, compilation: Compilation, *, metadata: bool) -> str:
     """Return the stage that compiles TypeScript. Its first layers are the same for all functions."""
     registry = f"--registry={mirror} " if (mirror := _mirror(tools)) else ""
     packages = f"{COMPILER} {TYPESCRIPT_COMPILER}" if metadata else COMPILER
+    argument = "--in-place" if compilation is Compilation.IN_PLACE else require_match("entry", entry, HANDLER)
     return (
         f"{_stage_header(tools)}WORKDIR /app/compiler\n"
         f"RUN npm install --no-package-lock --ignore-scripts {_NPM_FLAGS} {registry}{packages}\n"
         f"WORKDIR /app/code\n{_COPY_WRAPPER}{_COPY_CODE}WORKDIR /app\n"
-        f"RUN cd code && node ../wrapper/compile_typescript.js {require_match('entry', entry, HANDLER)}\n"
+        f"RUN cd code && node ../wrapper/compile_typescript.js {argument}\n"
     )
 
 

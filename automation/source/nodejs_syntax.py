@@ -98,14 +98,14 @@ def read_outline(source: bytes, *, is_typescript: bool) -> Outline:
     if len(source) > _MAX_BYTES:
         start = source.find(b"\n", -half, -half // 2) + 1 or len(source) - half
         parts = [source[:half], source[start:].rjust(len(source))]  # The padding keeps the offsets.
-    trees = [_parse(part, is_typescript) for part in parts]
+    trees = [parse_script(part, is_typescript=is_typescript) for part in parts]
     outline = _Reader(source).read(trees)
     outline.has_errors = any(tree.has_error for tree in trees)
     outline.has_unknown_exports |= len(parts) > 1
     return outline
 
 
-def _parse(source: bytes, is_typescript: bool) -> "Node":
+def parse_script(source: bytes, *, is_typescript: bool) -> "Node":
     """Return the root of the syntax tree. The input ends where the parser exceeds its budget."""
     from tree_sitter import Parser
 
@@ -134,7 +134,7 @@ def _load_grammar(is_typescript: bool) -> "Language":
     )
 
 
-def _walk(root: "Node") -> Iterator["Node"]:
+def walk_tree(root: "Node") -> Iterator["Node"]:
     """Yield the nodes in source order."""
     cursor = root.walk()
     while cursor.node:
@@ -191,7 +191,7 @@ class _Reader:
             "variable_declarator": self._visit_declarator,
             **dict.fromkeys((*_NAMES, "type_identifier"), self._visit_name),
         }
-        for node in itertools.chain.from_iterable(map(_walk, trees)):
+        for node in itertools.chain.from_iterable(map(walk_tree, trees)):
             if visit := visitors.get(node.type):
                 visit(node)
         self._expand_default_object()

@@ -1,9 +1,11 @@
-"""Determines whether Node.js can run TypeScript directly or it must be compiled.
+"""Determines from a project's files how its TypeScript is compiled.
 
-Node.js only strips types, and imports files by their exact paths. Code that it can run is not compiled.
-Sources are searched with patterns, so a comment can cause an unnecessary compilation.
+Node.js only strips types: it ignores tsconfig.json, keeps every import, and loads files by their exact paths.
+Code is compiled unless that is certain to give the same result. The rules are precise rather than cautious,
+because the compiler needs a registry and rules out code-only builds.
 """
 
+import enum
 import posixpath
 import re
 from collections.abc import Mapping
@@ -14,12 +16,15 @@ from automation.source import language_versions
 from automation.source.code import Code, in_memory
 from automation.source.handler_files import TYPESCRIPT, resolve_script
 from automation.source.manifest_files import read_package_json
+from automation.source.typescript_syntax import Constructs
+from kn_common.textfiles.json_comments import without_comments
 
 COMPILER: Final = "esbuild@0.28.2"
 TYPESCRIPT_COMPILER: Final = "typescript@5.9.3"
 _MIN_TYPESCRIPT_NODE_VERSION: Final = (22, 18)
 """The first Node.js version that runs TypeScript."""
 _MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
+_MAX_PARSED_BYTES: Final = 256 * 1024
 
 _NON_ERASABLE_SYNTAX: Final = re.compile(
     r"""^[ \t]*(?:export[ \t]+)?(?:(?:const[ \t]+)?enum[ \t]+\w | (?:namespace|module)[ \t]+[\w.]+\s*\{
@@ -57,29 +62,117 @@ _METADATA: Final = re.compile(rb'"emitDecoratorMetadata"\s*:\s*true')
 _BASE: Final = re.compile(r'"baseUrl"\s*:\s*"([^"]+)"')
 _PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
 """Matches the keys of `paths` in tsconfig.json. Keys of other lists match no import."""
+_EXTENDS: Final = re.compile(r'"extends"\s*:\s*(\[[^\]:]*|"[^"]*")')
+_OLD_TARGET: Final = re.compile(r'(?i)"target"\s*:\s*"es(?:[356]|201\d|202[01])"')
+_DEFINES_FIELDS: Final = re.compile(r'"useDefineForClassFields"\s*:\s*(true|false)')
+_EMITS_COMMONJS: Final = re.compile(r'(?i)"module"\s*:\s*"(?:commonjs|node\w+)"')
+_MODULE_STATEMENT: Final = re.compile(r"(?m)^(?:import|export) (?!type\b|interface\b|declare\b)")
+_COMMONJS_STATEMENT: Final = re.compile(r"(?m)^(?:module\.exports|exports\.|if ?\(require\.main)")
+_NEEDS_PARSING: Final = re.compile(r"[<@]|\b(?:class|import|enum|export\s*\{)")
+_SETTER: Final = re.compile(r"\bset\s+[\w$]+\s*\(|\bdefinePropert|\bProxy\b")
+_UNTRACED_IMPORT: Final = re.compile(r"""\bfrom\s*['"]#|\bimport\((?!\s*['"][^'"]*['"]\s*[,)])|\bWorker\(""")
+_BUILT_IN: Final = re.compile(
+    r"node:.*|(?:assert|buffer|child_process|crypto|dns|events|fs|http[s2]?|net|os|path|perf_hooks|process"
+    r"|querystring|readline|stream|timers|tls|url|util|vm|worker_threads|zlib)(?:/.*)?"
+)
+_BUILT_IN_CLASS: Final = re.compile(
+    r"Agent|Buffer|ChildProcess|ClientRequest|Dirent|Duplex|EventEmitter|Hash|Hmac|IncomingMessage|KeyObject"
+    r"|Readable|(?:Read|Write)Stream|Server(?:Response)?|Socket|Stats|Transform|URL(?:SearchParams)?|Writable"
+)
+"""Classes of Node.js that often serve only as types. Importing them is harmless."""
 
 
-def runs_without_compiling(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
-    """Return whether the Node.js version in the image's tag can run an entry file directly."""
-    if not entry.endswith(TYPESCRIPT):
-        return True
+class Compilation(enum.Enum):
+    """What the build does with a project's TypeScript."""
+
+    NONE = enum.auto()
+    IN_PLACE = enum.auto()
+    """Each file keeps its name and module format. Code that also runs uncompiled depends on both."""
+    FULL = enum.auto()
+    """The files become JavaScript files, with resolved imports, and CommonJS if possible."""
+
+
+def choose_compilation(
+    code: Mapping[str, bytes], entry: str, image: str, repository: Mapping[str, bytes]
+) -> Compilation:
+    """Return how a TypeScript entry file is compiled. `repository` may have further tsconfig files."""
+    texts = _read_loadable_sources(code, entry, image)
+    if texts is None:
+        return Compilation.FULL
+    sources = [TYPE_IMPORT.sub("", text) for text in texts if _NEEDS_PARSING.search(text)]
+    if sum(map(len, sources)) > _MAX_PARSED_BYTES:
+        return Compilation.IN_PLACE
+    files = [Constructs(source.encode()) for source in sources]
+    resolver, settings, text = _ImportResolver(code), _read_settings(repository or code), "\n".join(texts)
+    values = set(_VALUE_NAMES.findall(text)).union(*(file.values for file in files))
+
+    def may_be_type(name: str) -> bool:  # By convention, the name of a type is capitalized.
+        return name[:1].isupper() and name not in values and not _BUILT_IN_CLASS.fullmatch(name)
+
+    imports = [(module, names, names - file.values) for file in files for module, names in file.imports]
+    packages = [each for each in imports if not (each[0].startswith(".") or _BUILT_IN.fullmatch(each[0]))]
+    # CommonJS gets other names and another default export from a package than an ES module does.
+    is_commonjs = any(map(_EMITS_COMMONJS.search, settings)) and resolver.find_module_type(entry) != "module"
+    if (
+        any(not file.is_erasable or any(map(may_be_type, file.exports)) for file in files)
+        or any(_MODULE_STATEMENT.search(each) and _COMMONJS_STATEMENT.search(each) for each in texts)
+        or (is_commonjs and any(resolver.is_dependency(module) for module, _, _ in packages))
+    ):
+        return Compilation.FULL
+    imports_types = any(unused or not names for _, names, unused in packages) or any(
+        may_be_type(name) for _, _, unused in imports for name in unused
+    )
+    may_have_setters = bool(packages or _SETTER.search(text))  # An assignment calls them, a field does not.
+    fields_differ = _UNTRACED_IMPORT.search(text) or any(
+        file.has_unassigned_fields or (file.has_fields and may_have_setters) for file in files
+    )
+    is_doubtful = imports_types or (fields_differ and any(map(_assigns_fields, settings)))
+    return Compilation.IN_PLACE if is_doubtful or any(file.has_errors for file in files) else Compilation.NONE
+
+
+def _read_settings(code: Mapping[str, bytes]) -> list[str]:
+    """Return the tsconfig files and the project's files that they extend, without comments."""
+    paths, texts = _tsconfig_files(code), []
+    for path in paths:
+        texts.append(without_comments(code[path].decode("utf-8", "replace")))
+        for name in re.findall(r'"(\.[^"]*?)(?:\.json)?"', "".join(_EXTENDS.findall(texts[-1]))):
+            base = posixpath.normpath(posixpath.join(posixpath.dirname(path), f"{name}.json"))
+            paths += [base] if base in code and base not in paths else []
+    return texts
+
+
+def _assigns_fields(settings: str) -> bool:
+    """Return whether a tsconfig file compiles class fields to assignments, unlike JavaScript's fields."""
+    explicit = _DEFINES_FIELDS.search(settings)
+    return explicit[1] == "false" if explicit else bool(_OLD_TARGET.search(settings))
+
+
+def is_loadable(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
+    """Return whether the image's Node.js can load an entry file, at most compiled in place."""
+    return not entry.endswith(TYPESCRIPT) or _read_loadable_sources(code, entry, image) is not None
+
+
+def _read_loadable_sources(code: Mapping[str, bytes], entry: str, image: str) -> list[str] | None:
+    """Return the TypeScript that an entry file loads, or None if patterns show that Node.js cannot."""
     version = language_versions.version_key(language_versions.tag_version(image) or "24")
     if version < _MIN_TYPESCRIPT_NODE_VERSION[: len(version)]:
-        return False
+        return None
     source = code if isinstance(code, Code) else in_memory(code)
     resolver, seen, pending, remaining_bytes = _ImportResolver(source), {entry}, {entry}, _MAX_SEARCH_BYTES
+    sources = []
     while pending:
         remaining_bytes -= sum(source.members[path].size for path in pending)
         if remaining_bytes < 0:
             break
         texts, pending = source.subset({path: path for path in pending}), set()
         for path, chunks in zip(sorted(texts), texts.stream(), strict=True):
-            imported = resolver.typescript_imports(path, b"".join(chunks).decode("utf-8", "replace"))
+            sources.append(b"".join(chunks).decode("utf-8", "replace"))
+            imported = resolver.typescript_imports(path, sources[-1])
             if imported is None:
-                return False
+                return None
             pending |= imported - seen
         seen |= pending
-    return not resolver.types & resolver.names
+    return None if resolver.types & resolver.names else sources
 
 
 def needs_decorator_metadata(code: Mapping[str, bytes]) -> bool:
@@ -125,12 +218,20 @@ class _ImportResolver:
         targets = [self._resolve(path, item[1], item[3], typed=bool(item[4])) for item in imports]
         return None if None in targets else {item for item in targets if item and item.endswith(TYPESCRIPT)}
 
+    def find_module_type(self, path: str) -> str:
+        """Return the module type that a file's extension or package.json declares, or ""."""
+        return _MODULE_TYPES.get(posixpath.splitext(path)[1]) or self._package_type(posixpath.dirname(path))
+
+    def is_dependency(self, name: str) -> bool:
+        """Return whether package.json lists the package that an import names."""
+        return "/".join(name.split("/")[: 2 if name.startswith("@") else 1]) in self._packages
+
     def _has_module_type_conflict(self, path: str, text: str) -> bool:
         """Return whether a file uses `import` or `export` in a CommonJS context, or mixes both.
 
         TypeScript compiles them to CommonJS.
         """
-        kind = _MODULE_TYPES.get(posixpath.splitext(path)[1]) or self._package_type(posixpath.dirname(path))
+        kind = self.find_module_type(path)
         if kind == "module" or not _MODULE.search(text):
             return False
         return kind == "commonjs" or bool(_COMMONJS.search(text) and not _ESM_INTEROP.search(text))
@@ -158,8 +259,7 @@ class _ImportResolver:
         return path if path in self._code and (typed or not path.endswith((".json", ".tsx"))) else None
 
     def _is_alias(self, name: str) -> bool:
-        package = "/".join(name.split("/")[: 2 if name.startswith("@") else 1])
-        if package in self._packages or name.startswith(("node:", "#")):
+        if self.is_dependency(name) or name.startswith(("node:", "#")):
             return False
         return any(fnmatchcase(name, alias) for alias in self._aliases) or any(
             resolve_script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases

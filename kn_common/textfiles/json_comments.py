@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any, Final
 
-_COMMENTS: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
+_COMMENTS: Final = re.compile(r'("(?:\\.|[^"\\\n])*+"?)|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL)
 _TRAILING_COMMA: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])')
 
 

@@ -5,6 +5,8 @@
 // Each output file is written next to its source, so that relative paths to data files, workers and modules still work.
 // Imports are rewritten to the file that TypeScript resolves: `./prices`, `./prices.js`, `paths` and `baseUrl` in
 // tsconfig.json, and other packages of the monorepo. esbuild compiles the files. Node.js resolves published packages.
+//
+// With `--in-place` instead of ENTRY, the output replaces each source, so Node.js loads the project as it is written.
 
 const fs = require('node:fs');
 const { isBuiltin } = require('node:module');
@@ -17,6 +19,8 @@ const SOURCE = /(?<!\.d)\.([cm]?)tsx?$/;
 const PATH = /^(?:\.{0,2}|[@~])\//; // a path, or an alias that cannot be a package name
 const DYNAMIC = /\b(import|require)\((?=\s*(?:`\.[^`]*\$\{|(['"])\.[^'"\n]*\2\s*\+))/g; // a path computed at run time
 const DECORATOR = /(?:^|[{;(,])\s*@\w/m;
+const EXPORT_LIST = /^export\s*\{[^}]*\}/gm;
+const EXPORT_SPECIFIER = /(?<=[{,]\s*)(\w+)(?:\s+as\s+(\w+))?(?=\s*[,}])/g;
 const NOT_COMMONJS = /with the "cjs" output format/; // esbuild's message for `import.meta` and top-level `await`
 
 /**
@@ -30,7 +34,7 @@ async function compile(files, module) {
     if (!entryPoints.length) return;
     const setup = (build) => {
       build.onResolve({ filter: /./ }, (args) => resolve(build, args, imports));
-      build.onLoad({ filter: /\.[cm]?tsx?$/ }, (args) => ({ contents: readSource(args.path, format), loader: loaderOf(args.path) }));
+      build.onLoad({ filter: /\.[cm]?tsx?$/ }, async (args) => ({ contents: await readSource(args.path, format), loader: loaderOf(args.path) }));
     };
     const options = {
       entryPoints,
@@ -107,11 +111,24 @@ async function resolve(build, { path: name, kind, importer, resolveDir, pluginDa
 }
 
 /** Read a source and hide its computed imports from esbuild, which would resolve them at build time. */
-function readSource(source, format) {
+async function readSource(source, format) {
   const name = format === 'cjs' ? '__import(' : 'import(String() + ';
   let text = fs.readFileSync(source, 'utf8').replace(DYNAMIC, (_, call) => (call === 'import' ? name : 'require(String() + '));
   if (text.includes('__import(')) text += '\nasync function __import(name) { return require(name); }';
+  if (format === 'esm' && text.match(EXPORT_LIST)) text = await markTypeExports(source, text);
   return typescript && DECORATOR.test(text) ? withMetadata(source, text) : text;
+}
+
+/** Add `type` to re-exported types, which an ES module cannot link. esbuild recognizes them only in a bundle. */
+async function markTypeExports(source, text) {
+  const load = (file) => ({ contents: fs.readFileSync(file), loader: SOURCE.test(file) ? loaderOf(file) : 'js' });
+  const plugins = [{ name: 'sources', setup: (build) => build.onLoad({ filter: /js$/ }, (args) => load(sourceOf(args.path))) }];
+  const options = { bundle: true, packages: 'external', platform: 'node', format: 'esm', write: false, logLevel: 'silent' };
+  const bundle = await esbuild.build({ ...options, entryPoints: [source], plugins }).catch(() => null); // the compilation reports errors
+  if (!bundle) return text;
+  const values = bundle.outputFiles[0].text.match(EXPORT_LIST)?.at(-1).match(/\w+(?=\s*[,}])/g) ?? [];
+  const mark = (specifier, name, alias) => (values.includes(alias ?? name) ? specifier : `type ${specifier}`);
+  return text.replace(EXPORT_LIST, (list) => list.replace(EXPORT_SPECIFIER, mark));
 }
 
 /** Emit decorator metadata, which esbuild does not support. */
@@ -185,8 +202,18 @@ function sourceOfPackage(link) {
   return source && fs.realpathSync(source);
 }
 
-async function main(entry) {
-  const files = listSources(process.cwd());
+/** Replace a source with its output. One with errors stays: Node.js reports them if the function imports it. */
+async function compileInPlace(file) {
+  const options = { outfile: `${file}.js`, target: `node${process.versions.node}`, sourcemap: 'inline', sourcesContent: false };
+  const result = await esbuild.build({ ...options, entryPoints: [file], write: false, logLevel: 'silent' }).catch((error) => {
+    if (!error.errors) throw error;
+  });
+  if (result) fs.writeFileSync(file, result.outputFiles[0].contents);
+}
+
+async function main(argument) {
+  const [entry, files] = [path.resolve(argument), listSources(process.cwd())];
+  if (argument === '--in-place') return Promise.all(files.map(compileInPlace)).then(() => 0);
   let module = 'cjs';
   let result = await compile(files, module);
   if (problemsOf(entry, result).some(({ text }) => NOT_COMMONJS.test(text))) result = await compile(files, (module = 'esm'));
@@ -203,7 +230,7 @@ async function main(entry) {
 }
 
 const links = linkWorkspaces();
-main(path.resolve(process.argv[2]))
+main(process.argv[2])
   .then((status) => {
     process.exitCode = status;
   })

@@ -256,6 +256,18 @@ def test_compiles_source_when_no_script_writes_main(main, scripts, runs):
 PATHS = '{"baseUrl": ".", "paths": {"*": ["types/*"], "@/*": ["src/*"], "lib": ["./lib.ts"]}}'
 ALIASES = {"tsconfig.json": f'{{ // of its author\n"compilerOptions": {PATHS}}}'}
 MODULE, COMMONJS = '{"type": "module"}', '{"type": "commonjs"}'
+FIELD = "class Transfer extends Row { amount!: number }"
+
+
+def settings(**options):
+    return {"tsconfig.json": json.dumps({"compilerOptions": options})}
+
+
+def depends_on(name, **package):
+    return {"package.json": json.dumps({"dependencies": {name: "1"}, **package})}
+
+
+OLD_TARGET = settings(target="ES2020", module="commonjs")
 SCHEMA = "export const Tea = z.object();\nexport type Tea = z.infer<typeof Tea>;"
 
 
@@ -268,8 +280,22 @@ def with_handler(line, others):
     ("import type { Tea } from './types';", {}),
     ("import { type Tea } from './types.ts';", {"src/types.ts": "export type Tea = 1;"}),
     ("import { Tea } from './types.ts';", {"src/types.ts": SCHEMA}),
-    ("import ms from 'ms'; import fs from 'node:fs';", {}),
-    ("import ms from 'ms';", ALIASES),
+    ("import ms from 'ms'; import fs from 'node:fs'; ms(1);", {}),
+    ("import ms from 'ms'; ms(1);", ALIASES),
+    ("import * as a from 'a'; import { b as c, type D } from 'b'; import 'c'; a.f({ c });", {}),
+    ("import ms from 'ms'; ms(1);", settings(module="nodenext") | depends_on("ms", type="module")),
+    ("import { createServer, IncomingMessage } from 'http'; let a: IncomingMessage;", OLD_TARGET),
+    ("import { A } from './a.ts'; let a: A; export { A };", {"src/a.ts": "export abstract class A {}"}),
+    ("", {"src/index.ts": "export interface A {}\nmodule.exports = { handler: (a: A) => a };"}),
+    ("export { tea } from './prices.ts'; export type * from 'a';", {}),
+    ("const a = <T,>(b: Array<T>) => b.length < 2; // <Event>event", OLD_TARGET),
+    (FIELD, {}),
+    (FIELD, settings(target="es2022")),
+    (FIELD, settings(target="es2020", useDefineForClassFields=True)),
+    (FIELD, {"tsconfig.json": '{"extends": ["./none", "@tsconfig/node24"] /* "target": "es5" */}'}),
+    ("class A extends Error { a = 1; b: B; constructor(b: B) { super(); this.b = b; } }", OLD_TARGET),
+    ("abstract class A { declare a: B; abstract b: B; #c?: B; }", OLD_TARGET),
+    ("import { abi } from './abi.ts';", {"src/abi.ts": f"export const abi = [{'1, ' * 200_000}] as const;"}),
     ("import a from './a.json' with { type: 'json' };", {"src/a.json": "1"}),
     ("import { createRequire } from 'node:module';\nconst require = createRequire('/');", {}),
     ("declare enum Kind { Green }", {}),
@@ -287,6 +313,57 @@ def test_plain_typescript_skips_build_stage(line, others):
 
 
 @cases(
+    ("import { Handler } from 'aws-lambda'; let a: Handler;", {}),
+    ("import { Context } from 'aws-lambda';", OLD_TARGET),
+    ("import { type Context } from 'aws-lambda';", {}),
+    ("import * as lambda from 'aws-lambda'; let a: lambda.Handler;", {}),
+    ("import express, { Request } from 'express'; express<Request>();", depends_on("express")),
+    ("import { schema } from 'a'; type A = Infer<typeof schema>;", {}),
+    ("import { PathLike } from 'node:fs'; let a: PathLike;", {}),
+    ("import { Context } from './kn-lambda.cjs'; let a: Context;", {"src/kn-lambda.cjs": ""}),
+    ("import Tea from './a.ts'; let a: Tea;", {"src/a.ts": "export default interface Tea {}"}),
+    ("import './a.ts';", {"src/a.ts": FIELD, **OLD_TARGET}),
+    (FIELD, settings(target="esnext", useDefineForClassFields=False)),
+    (
+        FIELD,
+        {"tsconfig.json": '{"compilerOptions": {"target": "es6", // "useDefineForClassFields": true\n}}'},
+    ),
+    (FIELD, {"tsconfig.json": '{"extends": "./a/base"}', "a/base.json": OLD_TARGET["tsconfig.json"]}),
+    ("class A { a?: B; constructor(b: B) { if (b) this.a = b; } }", OLD_TARGET),
+    ("class A extends B { a: C; constructor() { super(); this.a = this.a ?? 1; } }", OLD_TARGET),
+    ("class A { a: C; b = 1; constructor() { this.a = 1; } }", OLD_TARGET),
+    ("class A { set a(b) {} }\nclass B extends A { a = 1 }", OLD_TARGET),
+    ("const load = (name) => import(`./models/${name}.ts`);", OLD_TARGET),
+    ("let a: = <3", {}),
+    ("class A {}\n" * 30_000, {}),
+)
+def test_doubtful_typescript_is_compiled_in_place(line, others):
+    assert "compile_typescript.js --in-place\n" in dockerfile(with_handler(line, others), "src/index.ts")
+
+
+def test_class_fields_follow_the_tsconfig_of_a_monorepo():
+    files = {".funcfolder": "app", "app/index.ts": f"{FIELD}\n{PLAIN}", **OLD_TARGET}
+    assert "compile_typescript.js --in-place\n" in context(files, SLIM).dockerfile
+
+
+def test_compiling_in_place_keeps_the_entry():
+    files = compiled({"app.ts": f"import {{ Handler }} from 'aws-lambda';\n{PLAIN}"}, main="app.js")
+    build_context = context(files, SLIM)
+    assert (build_context.handler, "--in-place" in build_context.dockerfile) == ("app.handler", True)
+
+
+@cases(
+    ("const a = <Event>b;", {}),
+    ("const a = `${(<{ amount: number }>b).amount}`;", {}),
+    ("function a() { enum B { C } }", {}),
+    ("class A { constructor(a: { b: 1 }, private c: C) {} }", {}),
+    ("class A { constructor(@Inject() a: B) {} }", {}),
+    ("class A { accessor a = 1 }", {}),
+    ("interface Tea {}\nexport { Tea };", {}),
+    ("export { parseAbiItem, Address } from 'abitype';", depends_on("abitype")),
+    ("import { chunk } from 'lodash'; chunk([]);", OLD_TARGET | depends_on("lodash")),
+    ("", {"src/index.ts": "import fs from 'fs';\nmodule.exports = { handler: fs.read };"}),
+    ("if (require.main === module) handler();", {}),
     ("import { tea } from './prices';", {}),
     ("import { tea } from './prices.js';", {}),
     ("import { tea } from './prices.ts';", {"src/prices.ts": "enum A { B }"}),
@@ -318,11 +395,10 @@ def test_unsupported_typescript_uses_build_stage(line, others):
 
 @cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
 def test_compiles_typescript_for_older_node(image, plain):
-    assert typescript.runs_without_compiling(code(SOURCE), "src/index.ts", image) is plain
+    assert typescript.is_loadable(code(SOURCE), "src/index.ts", image) is plain
 
 
 @cases(True, False)
 def test_installs_tsc_for_decorator_metadata(wanted):
-    settings = {"tsconfig.json": json.dumps({"compilerOptions": {"emitDecoratorMetadata": wanted}})}
-    files = with_handler("@Injectable()\nclass A {}", settings)
+    files = with_handler("@Injectable()\nclass A {}", settings(emitDecoratorMetadata=wanted))
     assert (" typescript@" in dockerfile(files, "src/index.ts")) is wanted

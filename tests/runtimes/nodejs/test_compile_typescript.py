@@ -74,11 +74,11 @@ FILES = {
 def compile_(functions, tmp_path):
     """Write files and compile them as the image's build does; return its messages, empty if it went well."""
 
-    def compiled(files, *tools):
+    def compiled(files, *tools, argument="src/index.ts"):
         node = functions.runtime("nodejs").command[0]
         add_wrapper("nodejs", tmp_path)
         (tmp_path / "compiler").symlink_to(npm(COMPILER, *tools))
-        command = [node, "../wrapper/compile_typescript.js", "src/index.ts"]
+        command = [node, "../wrapper/compile_typescript.js", argument]
         code = write(tmp_path / "code", files)
         done = subprocess.run(command, cwd=code, env=environment(), capture_output=True, text=True)
         assert bool(done.returncode) == bool(done.stderr), done.stderr
@@ -91,8 +91,8 @@ def compile_(functions, tmp_path):
 def build(compile_, functions, tmp_path):
     """Compile files, and start the function without waiting for it."""
 
-    def launched(files, *tools):
-        assert compile_(files, *tools) == ""
+    def launched(files, *tools, **options):
+        assert compile_(files, *tools, **options) == ""
         env = {"HANDLER": "src/index.handler", "NODE_OPTIONS": "--enable-source-maps"}
         return functions.launch("nodejs", tmp_path / "code", **env)
 
@@ -114,6 +114,56 @@ def test_compiled_project_runs_with_source_maps(build, source, package, answer):
         assert function.send({"kind": 0}).status == 422
         stack = function.wait_for_record(level="error")["stack"]
         assert re.search(r"src/lib/prices.ts:5:.*src/index.ts:11:", stack, re.DOTALL)
+
+
+IN_PLACE = """import { Handler } from 'aws-lambda';
+import { readFile } from 'node:fs/promises';
+import { rate, Rate } from 'rates';
+import { seen } from './state.ts';
+import old from './old.cts';
+class Row { constructor(values: object) { Object.assign(this, values); } }
+class Transfer extends Row {
+  amount!: Rate;
+}
+const text = await readFile(new URL('./lib/tea.txt', import.meta.url), 'utf8');
+export const handler: Handler = async (event) => {
+  if (!event.job) throw new Error('no job');
+  await import(`./jobs/${event.job}.ts`);
+  return [new Transfer({ amount: 5 }).amount, text, rate, seen, old.folder];
+};
+"""
+
+
+@pytest.mark.parametrize("package", ["{}", '{"type": "module"}'])
+def test_compiling_in_place_applies_tsconfig_and_loads_modules_as_written(build, package):
+    files = FILES | {
+        "package.json": package,
+        "tsconfig.json": '{"extends": ["@tsconfig/none", "./base"], /* a comment */}',
+        "base.json": '{"compilerOptions": {"target": "es2020"}}',
+        "node_modules/rates/package.json": '{"exports": {"import": "./index.mjs"}}',
+        "node_modules/rates/index.mjs": "export const rate = await 3;",
+        "src/index.ts": IN_PLACE,
+        "src/state.ts": "export const seen: string[] = [];",
+        "src/jobs/night.ts": "import { seen } from '../state.ts'; seen.push('night');",
+        "src/old.cts": "exports.folder = require('node:path').basename(__dirname) as string;",
+    }
+    function = build(files, argument="--in-place").started()
+    assert function.send({"job": "night"}).result == [5, "green", 3, ["night"], "src"]
+    assert function.send({}).status == 422
+    assert "src/index.ts:12:" in function.wait_for_record(level="error")["stack"]
+
+
+@pytest.mark.parametrize("package", ["{}", '{"type": "module"}'])
+def test_types_of_own_files_can_be_reexported(build, package):
+    files = FILES | {
+        "package.json": package,
+        "src/lib/prices.js": "export const outdated = true;",
+        "src/lib/index.ts": "import { Tea } from './prices';\nexport { Tea };\n"
+        "export {\n  Tea as Drink,\n  Kind, type Tea as Leaf } from '@/lib/prices.js';",
+        "src/all.ts": "export { Drink, Kind as Sort } from './lib';\nexport { sep } from 'node:path';",
+        "src/index.ts": "import { Sort, sep } from './all';\nexport const handler = () => [Sort.Black, sep];",
+    }
+    assert build(files).started().send({}).result == [2, "/"]
 
 
 def test_compiles_workspace_packages(build, tmp_path):
@@ -138,7 +188,7 @@ def test_compiles_workspace_packages(build, tmp_path):
     ("source", "package", "status", "told"),
     [
         ("enum Tea { Green }\n\nthrow new Error('no key');", "{}", 1, "Error: no key (index.ts, line 3)"),
-        ("export { Tea } from './lib/prices';", '\ufeff{"type": "module"}', 78, "write `import type` or"),
+        ("export { PathLike } from 'node:fs';", '\ufeff{"type": "module"}', 78, "write `import type` or"),
     ],
 )
 def test_explains_startup_error(build, source, package, status, told):
