@@ -65,10 +65,17 @@ _PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
 _EXTENDS: Final = re.compile(r'"extends"\s*:\s*(\[[^\]:]*|"[^"]*")')
 _OLD_TARGET: Final = re.compile(r'(?i)"target"\s*:\s*"es(?:[356]|201\d|202[01])"')
 _DEFINES_FIELDS: Final = re.compile(r'"useDefineForClassFields"\s*:\s*(true|false)')
-_EMITS_COMMONJS: Final = re.compile(r'(?i)"module"\s*:\s*"(?:commonjs|node\w+)"')
+_NEEDS_REQUIRE: Final = re.compile(
+    r"""(?m)^import (?:\w++, ?)?(?:\{(?!\s*type\s)[^{}]*+\}|\* as \w++) from ['"](?:lodash|aws-sdk)['"]"""
+)
+"""Imports that work only as CommonJS, because Node.js cannot detect the exports of these packages.
+
+Other packages may work only with `import`, and a project's files do not show which kind a package is.
+"""
 _MODULE_STATEMENT: Final = re.compile(r"(?m)^(?:import|export) (?!type\b|interface\b|declare\b)")
 _COMMONJS_STATEMENT: Final = re.compile(r"(?m)^(?:module\.exports|exports\.|if ?\(require\.main)")
 _NEEDS_PARSING: Final = re.compile(r"[<@]|\b(?:class|import|enum|export\s*\{)")
+_MEMBER: Final = re.compile(r"\.([A-Z]\w*)")
 _SETTER: Final = re.compile(r"\bset\s+[\w$]+\s*\(|\bdefinePropert|\bProxy\b")
 _UNTRACED_IMPORT: Final = re.compile(r"""\bfrom\s*['"]#|\bimport\((?!\s*['"][^'"]*['"]\s*[,)])|\bWorker\(""")
 _BUILT_IN: Final = re.compile(
@@ -103,20 +110,18 @@ def choose_compilation(
     if sum(map(len, sources)) > _MAX_PARSED_BYTES:
         return Compilation.IN_PLACE
     files = [Constructs(source.encode()) for source in sources]
-    resolver, settings, text = _ImportResolver(code), _read_settings(repository or code), "\n".join(texts)
-    values = set(_VALUE_NAMES.findall(text)).union(*(file.values for file in files))
+    settings, text = _read_settings(repository or code), "\n".join(texts)
+    values = {*_VALUE_NAMES.findall(text), *_MEMBER.findall(text)}.union(*(file.values for file in files))
 
     def may_be_type(name: str) -> bool:  # By convention, the name of a type is capitalized.
         return name[:1].isupper() and name not in values and not _BUILT_IN_CLASS.fullmatch(name)
 
     imports = [(module, names, names - file.values) for file in files for module, names in file.imports]
     packages = [each for each in imports if not (each[0].startswith(".") or _BUILT_IN.fullmatch(each[0]))]
-    # CommonJS gets other names and another default export from a package than an ES module does.
-    is_commonjs = any(map(_EMITS_COMMONJS.search, settings)) and resolver.find_module_type(entry) != "module"
     if (
         any(not file.is_erasable or any(map(may_be_type, file.exports)) for file in files)
         or any(_MODULE_STATEMENT.search(each) and _COMMONJS_STATEMENT.search(each) for each in texts)
-        or (is_commonjs and any(resolver.is_dependency(module) for module, _, _ in packages))
+        or _NEEDS_REQUIRE.search(text)
     ):
         return Compilation.FULL
     imports_types = any(unused or not names for _, names, unused in packages) or any(
@@ -218,20 +223,12 @@ class _ImportResolver:
         targets = [self._resolve(path, item[1], item[3], typed=bool(item[4])) for item in imports]
         return None if None in targets else {item for item in targets if item and item.endswith(TYPESCRIPT)}
 
-    def find_module_type(self, path: str) -> str:
-        """Return the module type that a file's extension or package.json declares, or ""."""
-        return _MODULE_TYPES.get(posixpath.splitext(path)[1]) or self._package_type(posixpath.dirname(path))
-
-    def is_dependency(self, name: str) -> bool:
-        """Return whether package.json lists the package that an import names."""
-        return "/".join(name.split("/")[: 2 if name.startswith("@") else 1]) in self._packages
-
     def _has_module_type_conflict(self, path: str, text: str) -> bool:
         """Return whether a file uses `import` or `export` in a CommonJS context, or mixes both.
 
         TypeScript compiles them to CommonJS.
         """
-        kind = self.find_module_type(path)
+        kind = _MODULE_TYPES.get(posixpath.splitext(path)[1]) or self._package_type(posixpath.dirname(path))
         if kind == "module" or not _MODULE.search(text):
             return False
         return kind == "commonjs" or bool(_COMMONJS.search(text) and not _ESM_INTEROP.search(text))
@@ -259,7 +256,8 @@ class _ImportResolver:
         return path if path in self._code and (typed or not path.endswith((".json", ".tsx"))) else None
 
     def _is_alias(self, name: str) -> bool:
-        if self.is_dependency(name) or name.startswith(("node:", "#")):
+        package = "/".join(name.split("/")[: 2 if name.startswith("@") else 1])
+        if package in self._packages or name.startswith(("node:", "#")):
             return False
         return any(fnmatchcase(name, alias) for alias in self._aliases) or any(
             resolve_script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases

@@ -27,7 +27,7 @@ class Constructs:
         self.imports: list[tuple[str, set[str]]] = []
         """Each imported module, with the bindings that are not marked as types."""
         self.exports: set[str] = set()
-        """The names in export lists that are not marked as types."""
+        """The names in export lists that are neither marked as types nor renamed."""
         skipped_until = 0
         for node in walk_tree(root):
             if node.start_byte >= skipped_until:
@@ -46,7 +46,7 @@ class Constructs:
         elif node.type == "import_statement" and _list_children(node, "import_clause"):
             self.imports.append((self._read(node, "source")[1:-1], self._list_names(node, "alias")))
         elif node.type == "export_clause":
-            self.exports |= self._list_names(node, "name")
+            self.exports |= self._list_names(node, "name") & self._list_names(node, "alias")
         elif node.type == "class_body":
             self._visit_class(node)
 

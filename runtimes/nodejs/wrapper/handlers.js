@@ -204,7 +204,10 @@ function importProblem(error, file) {
   if (/(import statement|Unexpected token 'export')/.test(text)) {
     return `${text}${location}; name the file .mjs or set "type": "module" in package.json`;
   }
-  if (/does not provide an export named/.test(text)) return `${text}${location}; if that is a type, write \`import type\` or \`export type\``;
+  if (/does not provide an export named/.test(text)) {
+    const hint = file.endsWith('.ts') && !isEsm(file) ? '; if the package is CommonJS, set "type": "commonjs" in package.json' : '';
+    return `${text}${location}; if that is a type, write \`import type\` or \`export type\`${hint}`;
+  }
   return text + location + hintForError(error);
 }
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from automation.source.typescript import COMPILER, TYPESCRIPT_COMPILER
+from automation.source.typescript import COMPILER, TYPESCRIPT_COMPILER, Compilation, choose_compilation
 from tests.runtimes.conftest import npm
 from tests.runtimes.process import environment
 from tests.runtimes.toolchains import add_wrapper, write
@@ -151,6 +151,54 @@ def test_compiling_in_place_applies_tsconfig_and_loads_modules_as_written(build,
     assert function.send({"job": "night"}).result == [5, "green", 3, ["night"], "src"]
     assert function.send({}).status == 422
     assert "src/index.ts:12:" in function.wait_for_record(level="error")["stack"]
+
+
+PACKAGES = {
+    "node_modules/only/package.json": '{"exports": {"import": "./index.mjs"}}',
+    "node_modules/only/index.mjs": "export let count = 0; export const add = () => ++count;"
+    "export class Client {}",
+    "node_modules/awaits/package.json": '{"type": "module"}',
+    "node_modules/awaits/index.js": "export const rate = await 1;",
+    "node_modules/babel/index.js": "exports.__esModule = true; exports.default = () => 1;",
+    "node_modules/lodash/index.js": "Object.assign(module.exports, { size: (list) => list.length });",
+    "package.json": json.dumps({"dependencies": dict.fromkeys(["only", "awaits", "babel", "lodash"], "1")}),
+    "src/clients.ts": "export { Client } from 'only';",
+}
+
+
+@pytest.mark.parametrize(
+    ("imports", "value"),
+    [
+        ("import { add, count } from 'only';", "add() && count"),
+        ("import { rate } from 'awaits';", "rate"),
+        ("import babel from 'babel';", "babel.default()"),
+        ("import { rate, Rate } from 'awaits';", "rate as Rate"),
+        ("import * as clients from './clients.ts';", "[new clients.Client()].length"),
+        ("import { size } from 'lodash';", "size([0])"),
+        ("import * as _ from 'lodash';", "_.size([0])"),
+    ],
+)
+def test_packages_load_under_a_commonjs_tsconfig(build, functions, tmp_path, imports, value):
+    files = PACKAGES | {
+        "tsconfig.json": json.dumps({"compilerOptions": {"module": "commonjs", "target": "es2020"}}),
+        "src/index.ts": f"{imports}\nexport const handler = () => {value};",
+    }
+    sources = {path: text.encode() for path, text in files.items()}
+    compilation = choose_compilation(sources, "src/index.ts", "", {})
+    if compilation is Compilation.NONE:
+        function = functions.launch("nodejs", write(tmp_path / "code", files), HANDLER="src/index.handler")
+    else:
+        function = build(files, argument="src/index.ts" if compilation is Compilation.FULL else "--in-place")
+    assert function.started().send({}).result == 1
+
+
+def test_explains_undetected_commonjs_export(functions, tmp_path):
+    files = {
+        "node_modules/sizes/index.js": PACKAGES["node_modules/lodash/index.js"],
+        "index.ts": "import { size } from 'sizes';\nexport const handler = () => size([]);",
+    }
+    function = functions.launch("nodejs", write(tmp_path / "code", files), HANDLER="index.handler")
+    assert 'set "type": "commonjs" in package.json' in function.wait_for_record(level="critical")["message"]
 
 
 @pytest.mark.parametrize("package", ["{}", '{"type": "module"}'])
