@@ -75,6 +75,9 @@ Other packages may work only with `import`, and a project's files do not show wh
 _MODULE_STATEMENT: Final = re.compile(r"(?m)^(?:import|export) (?!type\b|interface\b|declare\b)")
 _COMMONJS_STATEMENT: Final = re.compile(r"(?m)^(?:module\.exports|exports\.|if ?\(require\.main)")
 _NEEDS_PARSING: Final = re.compile(r"[<@]|\b(?:class|import|enum|export\s*\{)")
+_CLASS: Final = re.compile(r"\bclass\s+[A-Z{]|\bclass extends\b")
+_CAST: Final = re.compile(r"(?:[=(,:]|=>|\breturn) ?<[\w.\[\]]++> ?[\w{\[]")
+_IMPORTED_MODULE: Final = re.compile(r"""(?m)^(?:import|\})[^'"\n]* from ['"]([^'"\n]+)""")
 _MEMBER: Final = re.compile(r"\.([A-Z]\w*)")
 _SETTER: Final = re.compile(r"\bset\s+[\w$]+\s*\(|\bdefinePropert|\bProxy\b")
 _UNTRACED_IMPORT: Final = re.compile(r"""\bfrom\s*['"]#|\bimport\((?!\s*['"][^'"]*['"]\s*[,)])|\bWorker\(""")
@@ -106,18 +109,16 @@ def choose_compilation(
     texts = _read_loadable_sources(code, entry, image)
     if texts is None:
         return Compilation.FULL
-    sources = [TYPE_IMPORT.sub("", text) for text in texts if _NEEDS_PARSING.search(text)]
-    if sum(map(len, sources)) > _MAX_PARSED_BYTES:
-        return Compilation.IN_PLACE
-    files = [Constructs(source.encode()) for source in sources]
+    files, unparsed = _parse_sources(texts)
     settings, text = _read_settings(repository or code), "\n".join(texts)
-    values = {*_VALUE_NAMES.findall(text), *_MEMBER.findall(text)}.union(*(file.values for file in files))
+    values = {*_VALUE_NAMES.findall(text), *_MEMBER.findall(text), *re.findall(r"\b[A-Z]\w*", unparsed)}
+    values.update(*(file.values for file in files))
 
     def may_be_type(name: str) -> bool:  # By convention, the name of a type is capitalized.
         return name[:1].isupper() and name not in values and not _BUILT_IN_CLASS.fullmatch(name)
 
     imports = [(module, names, names - file.values) for file in files for module, names in file.imports]
-    packages = [each for each in imports if not (each[0].startswith(".") or _BUILT_IN.fullmatch(each[0]))]
+    packages = [each for each in imports if _is_package(each[0])]
     if (
         any(not file.is_erasable or any(map(may_be_type, file.exports)) for file in files)
         or any(_MODULE_STATEMENT.search(each) and _COMMONJS_STATEMENT.search(each) for each in texts)
@@ -128,11 +129,34 @@ def choose_compilation(
         may_be_type(name) for _, _, unused in imports for name in unused
     )
     may_have_setters = bool(packages or _SETTER.search(text))  # An assignment calls them, a field does not.
-    fields_differ = _UNTRACED_IMPORT.search(text) or any(
-        file.has_unassigned_fields or (file.has_fields and may_have_setters) for file in files
+    fields_differ = (
+        _UNTRACED_IMPORT.search(text)
+        or _CLASS.search(unparsed)
+        or any(file.has_unassigned_fields or (file.has_fields and may_have_setters) for file in files)
     )
-    is_doubtful = imports_types or (fields_differ and any(map(_assigns_fields, settings)))
-    return Compilation.IN_PLACE if is_doubtful or any(file.has_errors for file in files) else Compilation.NONE
+    is_doubtful = (
+        imports_types
+        or (fields_differ and any(map(_assigns_fields, settings)))
+        or _CAST.search(unparsed)
+        or any(map(_is_package, _IMPORTED_MODULE.findall(unparsed)))
+    )
+    return Compilation.IN_PLACE if is_doubtful else Compilation.NONE
+
+
+def _parse_sources(texts: list[str]) -> tuple[list[Constructs], str]:
+    """Return the constructs of the smallest files, and the text of those that cannot be parsed."""
+    files, unparsed, total_bytes = [], [], 0
+    for text in sorted((TYPE_IMPORT.sub("", each) for each in texts if _NEEDS_PARSING.search(each)), key=len):
+        total_bytes += len(text)
+        if total_bytes > _MAX_PARSED_BYTES or (file := Constructs(text.encode())).has_errors:
+            unparsed.append(text)
+        else:
+            files.append(file)
+    return files, "\n".join(unparsed)
+
+
+def _is_package(module: str) -> bool:
+    return not (module.startswith(".") or _BUILT_IN.fullmatch(module))
 
 
 def _read_settings(code: Mapping[str, bytes]) -> list[str]:

@@ -256,6 +256,7 @@ def test_compiles_source_when_no_script_writes_main(main, scripts, runs):
 PATHS = '{"baseUrl": ".", "paths": {"*": ["types/*"], "@/*": ["src/*"], "lib": ["./lib.ts"]}}'
 ALIASES = {"tsconfig.json": f'{{ // of its author\n"compilerOptions": {PATHS}}}'}
 MODULE, COMMONJS = '{"type": "module"}', '{"type": "commonjs"}'
+LARGE = "const abi: Array<object> = [" + '{ name: "from", type: "enum Pool.Kind" }, ' * 7_000 + "];\n"
 FIELD = "class Transfer extends Row { amount!: number }"
 
 
@@ -263,8 +264,8 @@ def settings(**options):
     return {"tsconfig.json": json.dumps({"compilerOptions": options})}
 
 
-def depends_on(name, **package):
-    return {"package.json": json.dumps({"dependencies": {name: "1"}, **package})}
+def depends_on(name):
+    return {"package.json": json.dumps({"dependencies": {name: "1"}})}
 
 
 OLD_TARGET = settings(target="ES2020", module="commonjs")
@@ -298,6 +299,10 @@ def with_handler(line, others):
     ("class A extends Error { a = 1; b: B; constructor(b: B) { super(); this.b = b; } }", OLD_TARGET),
     ("abstract class A { declare a: B; abstract b: B; #c?: B; }", OLD_TARGET),
     ("import { abi } from './abi.ts';", {"src/abi.ts": f"export const abi = [{'1, ' * 200_000}] as const;"}),
+    (f"import fs from 'fs';\n{LARGE}{FIELD}", {}),
+    ("import './a.ts';", {"src/a.ts": LARGE, **OLD_TARGET}),
+    ("export { Kind } from './a.ts';", {"src/a.ts": f"{LARGE}export abstract class Kind {{}}"}),
+    ("interface Box<in out T> { value: T }", {}),
     ("import a from './a.json' with { type: 'json' };", {"src/a.json": "1"}),
     ("import { createRequire } from 'node:module';\nconst require = createRequire('/');", {}),
     ("declare enum Kind { Green }", {}),
@@ -336,8 +341,11 @@ def test_plain_typescript_skips_build_stage(line, others):
     ("class A { a: C; b = 1; constructor() { this.a = 1; } }", OLD_TARGET),
     ("class A { set a(b) {} }\nclass B extends A { a = 1 }", OLD_TARGET),
     ("const load = (name) => import(`./models/${name}.ts`);", OLD_TARGET),
-    ("let a: = <3", {}),
-    ("class A {}\n" * 30_000, {}),
+    ("import { A } from 'a'; let a: A = <3", {}),
+    (f"{LARGE}import {{ A }} from 'a'; let a: A;", {}),
+    (f"{LARGE}const a = <Event>b;", {}),
+    (LARGE + FIELD, OLD_TARGET),
+    (f"import './a.ts'; {FIELD}", {"src/a.ts": LARGE, **OLD_TARGET}),
 )
 def test_doubtful_typescript_is_compiled_in_place(line, others):
     assert "compile_typescript.js --in-place\n" in dockerfile(with_handler(line, others), "src/index.ts")
