@@ -53,7 +53,7 @@ FREQUENT_SAMPLES = "".join(
 )
 """The management API's counts are only as recent as its samples, which it takes every 5 s by default."""
 PROMPT_REDELIVERY = "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
-"""Redelivers events that a full queue rejected without waiting 3 minutes. Under load, it causes duplicates."""
+"""Redelivers rejected events at once, instead of after 3 minutes. Under load, it causes duplicates."""
 TYPE = "network.notifi.lambda.job.start"
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
