@@ -175,34 +175,29 @@ def test_waiting_functions_get_pods_once_a_quota_has_room(fleet, tenant):
         fleet.kubectl("delete", "quota", old, "--ignore-not-found")
         eventually(lambda: old not in fleet.read_conditions().get(WAITING, ""), 30)
 
-    def await_rejections(quota):
-        def count():
-            revisions = fleet.list_objects("revisions", tenant)
-            return sum(f"exceeded quota: {quota}," in json.dumps(each["status"]) for each in revisions)
-
-        eventually(count, 120, until=lambda found: found == 2)
+    def count_rejections():
+        revisions = fleet.list_objects("revisions", tenant)
+        return sum("exceeded quota: quota-1," in json.dumps(each["status"]) for each in revisions)
 
     try:
         replace_quota("quota-0", "quota-1")
         pods = {pod["metadata"]["labels"]["parser-id"]: pod for pod in fleet.list_instances(tenant)}
         fleet.kubectl("delete", "pods", "--now", *(pod["metadata"]["name"] for pod in pods.values()))
         event = publish(fleet, tenant)
-        await_rejections("quota-1")
-        # Two retries fail, so the one that succeeds must wake a ReplicaSet that exists.
-        for old, new in (("quota-1", "quota-2"), ("quota-2", "quota-3")):
-            replace_quota(old, new)
-            await_rejections(new)
+        eventually(lambda: count_rejections() == 2, 120)
+        # The Revisions still name the first quota, so retries fail. The last one must wake an old ReplicaSet.
+        replace_quota("quota-1", "quota-2")
         time.sleep(QUOTA_BACKOFF_SECONDS)
-        assert len(fleet.list_objects("replicasets", tenant)) <= 2 * 3
+        assert len(fleet.list_objects("replicasets", tenant)) == 2 * 3
 
-        fleet.kubectl("patch", "quota", "quota-3", '--patch={"spec": {"hard": {"pods": "1000"}}}')
+        fleet.kubectl("patch", "quota", "quota-2", '--patch={"spec": {"hard": {"pods": "1000"}}}')
 
         eventually(lambda: len(fleet.list_instances(tenant)) >= 3, 120)
         assert fleet.await_outcomes(event)[0]["succeeded"]
         eventually(lambda: not any(map(fleet.read_conditions, (cold, warm))), 120)
         assert WAITING not in fleet.read_conditions()
     finally:
-        fleet.kubectl("delete", "quota", "quota-1", "quota-2", "quota-3", "--ignore-not-found")
+        fleet.kubectl("delete", "quota", "quota-1", "quota-2", "--ignore-not-found")
 
 
 def test_canary_keeps_its_share_just_after_another_deployment(fleet, tenant):
