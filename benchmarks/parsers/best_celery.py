@@ -10,6 +10,7 @@ from benchmarks.parsers.backend import SMALL_BYTES
 from benchmarks.parsers.celery_peer import Celery
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
 from benchmarks.parsers.environment import BACKGROUND, EMULATOR, RABBITMQ, Environment
+from runtimes.python.wrapper.kept_calls import NORMAL_BUDGET
 
 _ROUNDS: Final = 8
 """The sides take short turns, because a machine's speed drifts."""
@@ -21,6 +22,7 @@ async def compare_with_best_celery(
     environment: Environment, pools: Mapping[str, Celery], parsers: int
 ) -> Measured:
     """Return the ratios to the cheapest of Celery's pools, with and without RabbitMQ."""
+    await environment.send_blocks(round(NORMAL_BUDGET))  # A new pod also samples each of its first events.
     our_processes = environment.list_processes()
     del our_processes[EMULATOR]  # It stands for Kubernetes and Knative.
     # Histories and logs are stored by time, so they also cost while it is Celery's turn.
