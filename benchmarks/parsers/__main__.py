@@ -51,7 +51,7 @@ MAXIMA: Final = {
     "cpu_at_1000_to_100": 1.25,
     "lost_results_at_1000": 0,
     "rejected_blocks_at_1000": 0,
-    "remaining_queues_at_1000": 0,
+    "remaining_outcome_queues_at_1000": 0,
     "peak_memory_to_limit": 0.8,
 }
 MINIMA: Final = {"concurrent_callbacks": 40}

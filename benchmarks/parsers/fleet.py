@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from automation.background.log_collector import FLUSH_SECONDS
-from automation.consumer.routes import COMMANDS
+from automation.consumer.routes import ISOLATED_OUTCOMES
 from benchmarks.measure import Measured, percentiles
 from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
@@ -37,7 +37,6 @@ _OUTAGE_SECONDS: Final = 600
 _RECOVERY_SECONDS: Final = 1800
 _CLEANUP_SECONDS: Final = 480
 """Longer than the consumer keeps an unused queue."""
-_OWN_QUEUE: Final = re.compile(f"{BACKLOG_INFIX}of-(?!{COMMANDS}/)")
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
 _LIMITS_MIB: Final = {
     **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
@@ -55,7 +54,8 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         large = await _measure_growth(fleet, TENANTS[_SMALL_TENANTS:])
         outage = await _measure_outage(fleet)
         stream = await soak(fleet, max(soak_seconds, _CLEANUP_SECONDS))
-        remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet)
+        remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet, ISOLATED_OUTCOMES)
+        stream["queues"] = await asyncio.to_thread(_count_backlog_queues, fleet)
         blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
     return {
         "block_seconds_at_1000": block_seconds,
@@ -64,7 +64,7 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         "cpu_at_1000_to_100": round(large["total_cpu_ms"] / small["total_cpu_ms"], 2),
         "outage_at_1000": outage,
         "stream_at_1000": stream,
-        "remaining_queues_at_1000": remaining_queues,
+        "remaining_outcome_queues_at_1000": remaining_queues,
         "results_at_1000": sum(len(block.latencies) for block in blocks),
         "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
         "rejected_blocks_at_1000": fleet.backend.count_rejected(),
@@ -123,10 +123,9 @@ async def _measure_outage(fleet: Environment) -> Measured:
     }
 
 
-def _count_backlog_queues(fleet: Environment) -> int:
-    """Count the queues of functions and tenants. That of all tenants' outcomes is in constant use."""
+def _count_backlog_queues(fleet: Environment, subscriber_prefix: str = "") -> int:
     queues = fleet.setup.rabbit.call("GET", f"queues/{fleet.vhost}?disable_stats=true&columns=name")
-    return sum(bool(_OWN_QUEUE.search(queue["name"])) for queue in queues)
+    return sum(f"{BACKLOG_INFIX}of-{subscriber_prefix}" in queue["name"] for queue in queues)
 
 
 def _read_peak_mib(processes: Mapping[str, Sequence[int]]) -> dict[str, int]:
