@@ -13,9 +13,6 @@ config:
   environment:
     description: "Kind of environment: local, dev, stg or prd. Required."
     default: ""
-  defaults:
-    description: Release whose defaults the stack uses. Set it to v0.5 in a new stack.
-    default: ""
   namespace:
     description: Namespace of the platform and its functions. If empty, knative-lambda-{environment}.
     default: ""
@@ -23,8 +20,8 @@ config:
     description: "Engine that applies the stacks of functions: embedded or automation-api."
     default: embedded
   eventingDelivery:
-    description: "How events are delivered: triggers (Knative Eventing) or amqp (directly from RabbitMQ)."
-    default: triggers
+    description: "How events are delivered: triggers (Knative Eventing) or amqp (directly from RabbitMQ). If empty, amqp in stg and prd."
+    default: ""
   awsEksCluster:
     description: Name of the EKS cluster, from which the program finds the account and the OIDC provider.
     default: ""
@@ -41,7 +38,7 @@ config:
     description: Access key ID for that storage. Also set storageSecretAccessKey, with --secret.
     default: ""
   serviceImage:
-    description: Image of the control plane. If empty, the result of serviceImageBuild, or else the tag {environment}-latest.
+    description: Image of the control plane. If empty, the stack builds it in the cluster.
     default: ""
   functionDomain:
     description: Domain of public functions. If empty, functions cannot be public.

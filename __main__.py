@@ -17,8 +17,7 @@ from components.settings import PlatformSettings
 def main() -> None:
     """Declare the environment of the current stack."""
     settings = PlatformSettings.from_config(pulumi.Config())
-    if settings.defaults:
-        pulumi.require_pulumi_version(">=3.272.0")
+    pulumi.require_pulumi_version(">=3.272.0")
     platform = Platform(
         "platform", settings, pulumi.ResourceOptions(transformations=[require_operators(settings)])
     )

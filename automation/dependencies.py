@@ -165,9 +165,7 @@ class Dependencies:
             self.clock = self.system.now
         settings, clock, objects, system = self.settings, self.clock, self.objects, self.system
         self.archive = self.resources.add(Archive(objects, system))
-        self.tenants = tenant_records.TenantRecords(
-            objects, self.task_cursor(tenant_records.TASK), system, stops_code=settings.has_defaults("v0.5")
-        )
+        self.tenants = tenant_records.TenantRecords(objects, self.task_cursor(tenant_records.TASK), system)
         build_limits = partial(self.tenants.override_limits, settings.build_limits, Quota.BUILDS)
         self.build_queue = BuildQueueReader(self.builds, build_limits, clock)
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)

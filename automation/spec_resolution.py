@@ -74,7 +74,7 @@ def _check_missing_manifest(
             "promote the folder with the CLI's --from-stage",
         )
     # If no setting has come from a file, the sender only removes its own.
-    if deps.settings.has_defaults("v0.5") and before.from_file != (setting_layers.FILE,):
+    if before.from_file != (setting_layers.FILE,):
         summary = "the code has no function.yaml in its top folder"
         raise InvalidEvent(
             f"{summary}, so these settings would be lost: {lost}; add the file, with only `spec: {{}}` if "

@@ -21,7 +21,6 @@ from benchmarks.main import TENANT, Bench
 from benchmarks.measure import Measured, options, publish
 from benchmarks.other_release import use_control_plane
 from benchmarks.releases import export_release
-from components.settings.release_defaults import CURRENT_DEFAULTS
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.commands import CACHE
@@ -52,7 +51,7 @@ async def start_platform(root: Path, folder: Path) -> AsyncIterator[Bench]:
         (function / "function.yaml").write_text(
             f"spec: {{{spec}scaling: {{minReplicas: 1, maxReplicas: 1}}}}"
         )
-    stack = {"defaults": CURRENT_DEFAULTS, "tenantQuotas": '{"*": {"eventsPerSecond": 10000}}'}
+    stack = {"tenantQuotas": '{"*": {"eventsPerSecond": 10000}}'}
     session = Session(folder / "data", CACHE, configuration=stack_configuration.load(stack))
     use_control_plane(session, root)
     try:

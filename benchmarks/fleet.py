@@ -31,7 +31,7 @@ from benchmarks.main import UNLIMITED
 from benchmarks.measure import Measured, cpu_seconds, options, publish, rss_mib, wait_until_idle
 from components.manifests import rabbitmq_topology
 from components.manifests.function import START_EVENT, start_source
-from components.settings.delivery import DeliverySettings
+from components.settings.delivery import EVENT_TYPES
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from kn_common.ports import reserve_port
@@ -77,7 +77,6 @@ class Fleet:
             "PORT": str(self.service_port),
             "KUBECONFIG": self.kubeconfig,
             "FUNCTION_TRIGGERS": "false",
-            "PARSER_START_REPLY": "false",
             "BROKER_URL": f"http://127.0.0.1:{self.consumer_port}",
             "S3_ENDPOINT": self.storage_url,
             "S3_SOURCE_BUCKET": _BUCKET,
@@ -103,7 +102,7 @@ class Fleet:
             "DLQ_EXCHANGE": rabbitmq_topology.DEAD_LETTERS,
             "EVENTS_QUEUE": rabbitmq.ARGS.events_queue,
             "SUBSCRIBER_URL": f"http://127.0.0.1:{self.service_port}",
-            "SUBSCRIBER_TYPES": ",".join(DeliverySettings(parser_start_reply=False).event_types),
+            "SUBSCRIBER_TYPES": ",".join(EVENT_TYPES),
         }
 
     @property

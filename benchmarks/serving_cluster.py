@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.serving_functions import NEW_STACK
+from components.manifests.knative import PROBE_MILLISECONDS
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from tests.cluster.server import Server
@@ -53,9 +53,8 @@ def _install_serving(layout: Layout, builder: Builder, folder: Path) -> Iterator
     with servers.resolving(Server(str(layout.kubeconfig)), image, folder / "conda"):
         serving.install(installer, issuer="")
         # In an environment, Knative's operator sets this variable.
-        if milliseconds := NEW_STACK.get("knativeProbeMilliseconds"):
-            scope, variable = f"--namespace={serving.NAMESPACE}", f"PROBE_FREQUENCY={milliseconds}ms"
-            installer.kubectl("set", "env", "deployment/activator", scope, variable)
+        scope, variable = f"--namespace={serving.NAMESPACE}", f"PROBE_FREQUENCY={PROBE_MILLISECONDS}ms"
+        installer.kubectl("set", "env", "deployment/activator", scope, variable)
         gateway.install(installer, image)
         installer.wait_for_deployments(serving.NAMESPACE)
         yield

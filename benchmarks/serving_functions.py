@@ -18,14 +18,12 @@ from automation.source.dockerfile_parts import Toolchain
 from benchmarks.releases import export_release
 from benchmarks.runtimes import BARE
 from components.manifests.function import FunctionArgs
-from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 FLOOR: Final = "floor"
 """Name of the bare Go server."""
 BEFORE: Final = "before-"
 """Prefix of the functions that an earlier release builds."""
-NEW_STACK: Final = RELEASE_DEFAULTS[CURRENT_DEFAULTS]
 
 _FASTAPI: Final = b"""\
 import boto3
@@ -79,8 +77,7 @@ class Variant:
 
 def write_variants(folder: Path, earlier_commit: str = "") -> dict[str, Variant]:
     """Write the build contexts of the bare server and of the functions, and return the variants by name."""
-    millicores = NEW_STACK.get("functionLimitsMillicores")
-    limits = (f"{millicores}m", FunctionArgs.limits[1]) if millicores else FunctionArgs.limits
+    limits = FunctionArgs.limits
     variants = {FLOOR: Variant(_write_bare_server(folder / FLOOR), "server", limits)}
     for name, (language, files) in _PROJECTS.items():
         context = _assemble(language, files)

@@ -19,7 +19,7 @@ class AdmissionArgs:
     """Registries with allowed images, each with an optional port and path prefix."""
     mesh: Mesh | None = None
     """Service mesh whose sidecars the pods may have."""
-    tenant_isolation: bool = False
+    tenant_isolation: bool = True
     """Whether the container that runs a tenant's build must have no credentials."""
     function_roles: bool = False
     """Whether functions may have the token that EKS injects for an IAM role."""

@@ -1,8 +1,8 @@
 """Makes the default names of AWS resources unique, without renaming those that exist.
 
-Renaming a bucket or a repository replaces it, and loses its content. In a stack with `defaults`, a name
-that no key sets therefore applies only to the resource's creation. Everything else must take the name from
-the resource's outputs, and not from the settings.
+Renaming a bucket or a repository replaces it, and loses its content. A name that no key sets therefore
+applies only to the resource's creation. Everything else must take the name from the resource's outputs, and
+not from the settings.
 """
 
 from collections.abc import Iterable, Mapping
@@ -34,7 +34,7 @@ def create_naming_transformation(settings: PlatformSettings) -> pulumi.ResourceT
 
     def set_name(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
         field = _NAME_PROPERTIES.get(args.type_)
-        if not settings.defaults or not field or args.name.endswith(explicitly_named):
+        if not field or args.name.endswith(explicitly_named):
             return None
         name = "-".join(filter(None, (str(args.props[field]), settings.aws.name_suffix)))
         opts = pulumi.ResourceOptions.merge(args.opts, pulumi.ResourceOptions(ignore_changes=[field]))

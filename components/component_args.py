@@ -41,7 +41,7 @@ from components.quotas import QuotasArgs
 from components.registry import PULL_SECRET, PUSH_SECRET, Registry, RegistryArgs
 from components.service import ServiceArgs
 from components.settings import RESPONSES, PlatformSettings
-from components.settings.delivery import CDEVENTS, DeliverySettings, group_by_trigger
+from components.settings.delivery import CDEVENTS, EVENT_TYPES, DeliverySettings, group_by_trigger
 from components.settings.fields import arguments
 from components.settings.functions import SHORTEN, FunctionSettings
 from components.settings.registry import ECR
@@ -185,7 +185,6 @@ def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> Serv
         architecture=args.functions.architecture,
         executor=builds.executor,
         deadline_seconds=builds.deadline_seconds,
-        uploads_sources=args.has_defaults("v0.5"),
     )
 
 
@@ -350,7 +349,7 @@ def _emitted_categories(args: PlatformSettings) -> tuple[str, ...]:
 def event_types(args: PlatformSettings) -> tuple[str, ...]:
     """Return the event types for the control plane."""
     has_callbacks = args.delivery.scheduler_uri or args.delivery.outcome_callback_uri
-    return (*args.delivery.event_types, *(RESPONSES if has_callbacks else ()))
+    return (*EVENT_TYPES, *(RESPONSES if has_callbacks else ()))
 
 
 def stores_rejected_events(args: PlatformSettings) -> bool:
@@ -366,7 +365,7 @@ def triggers(args: PlatformSettings) -> int:
     custom_events = 1  # delivers all events that functions can subscribe to
     own = group_by_trigger(
         event_types(args),
-        is_shared=args.delivery.eventing_shared_triggers,
+        is_shared=True,
         separates_responses=bool(args.delivery.outcome_callback_uri),
     )
     return len(own) + custom_events + args.gitops.triggers + stores_rejected_events(args)
@@ -383,6 +382,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         rabbitmq_cluster=args.rabbitmq.cluster,
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
+        shares_triggers=args.capacity is not None,
         foreign_events_uri=custom_events_url(args.namespace) if args.capacity else "",
         separates_responses=bool(args.delivery.outcome_callback_uri),
         keeps_refused=stores_rejected_events(args),
@@ -434,7 +434,6 @@ def _amqp_program(
         "namespace": namespace,
         "namespace_name": args.namespace,
         "environment": args.environment,
-        "defaults": args.defaults,
         "image": args.service_image,
         "architecture": _select_image_architecture(args),
         "priority_class": args.priority_class,

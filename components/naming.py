@@ -37,13 +37,11 @@ _FALLBACK_HASH_DIGITS: Final = 16
 _HASH_SEPARATOR: Final = "--"
 """Precedes a long hash. `sanitize` never returns it, so no ID can imitate such a name."""
 
-SHARED: Final = "shared"
-"""Source location mode: code is read from the shared location, `source_prefix`."""
 OWN_FIRST: Final = "own-first"
-"""Source location mode: try the tenant's location, `own_source_prefix`, then the shared one."""
+"""Source location mode: try the tenant's location, `own_source_prefix`, then `source_prefix`."""
 OWN: Final = "own"
 """Source location mode: code is read only from the tenant's location."""
-SOURCE_PLACES: Final = (SHARED, OWN_FIRST, OWN)
+SOURCE_PLACES: Final = (OWN_FIRST, OWN)
 
 _BUCKET: Final = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 _IP_ADDRESS: Final = re.compile(r"\d+\.\d+\.\d+\.\d+")
@@ -481,7 +479,7 @@ CUSTOM_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
 """Name of the Trigger that delivers all events that functions can subscribe to."""
 COMMANDS_TRIGGER: Final = "knative-lambda-commands"
 INVOCATIONS_TRIGGER: Final = "knative-lambda-invocations"
-"""Names of the control plane's two Triggers with `eventingSharedTriggers`."""
+"""Names of the control plane's two Triggers in a cluster."""
 
 
 def event_trigger_name(event_type: str) -> str:

@@ -37,7 +37,7 @@ class QuotasArgs:
     """Whether each pod has a service mesh's sidecar."""
     acme_solvers: bool = False
     """Whether cert-manager may solve HTTP-01 challenges in the namespace."""
-    isolated: bool = False
+    isolated: bool = True
     """Whether build pods have a registry proxy."""
     ready_after: Sequence[pulumi.Resource] = ()
     """Resources that install Knative. If set, `up` then waits until the quota admits Knative Services."""

@@ -30,21 +30,16 @@ class ServiceImage(BaseComponent):
     def __init__(self, name: str, args: ServiceImageArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("ServiceImage", name, opts)
         sources = service_sources.read_sources()
-        # Uploaded sources get other names, because an immutable ConfigMap cannot be emptied.
-        variant = (args.target, args.base_image, args.architecture, str(args.uploads_sources))
-        source_hash = service_sources.hash_sources(sources, *variant)
+        source_hash = service_sources.hash_sources(sources, args.target, args.base_image, args.architecture)
         job_name = manifests.name_build(source_hash)
         tagged = pulumi.Output.concat(args.repository, f":{VERSION}-{source_hash[:16]}")
         config_maps = manifests.config_maps(args, job_name, service_sources.pack_sources(sources))
-        hooks = None
-        if args.uploads_sources:
-            hooks = pulumi.ResourceHookBinding(before_create=[self._create_upload_hook(name, config_maps)])
-            config_maps = [self._omit_content(config_map) for config_map in config_maps]
-        # The hash is part of these resources' names, so a preview does not compare or print their content.
-        # Another version of bzip2 can compress the same sources differently.
-        options = pulumi.ResourceOptions(parent=self, ignore_changes=None if hooks else ["binaryData"])
+        hooks = pulumi.ResourceHookBinding(before_create=[self._create_upload_hook(name, config_maps)])
+        options = pulumi.ResourceOptions(parent=self)
         parts = [
-            kubernetes_object(f"{name}-source-{source_hash[:8]}-{number}", config_map, options)
+            kubernetes_object(
+                f"{name}-source-{source_hash[:8]}-{number}", self._omit_content(config_map), options
+            )
             for number, config_map in enumerate(config_maps)
         ]
         part_names = [config_map["metadata"]["name"] for config_map in config_maps]

@@ -73,8 +73,8 @@ def _check_location(
     if location and not naming.is_own_source(key, *ids, is_upload=bucket == settings.context_bucket):
         is_shared = (bucket, key) == (settings.source_bucket, naming.source_prefix(function.parser_id))
         limit = (
-            "only an operator's build.start without a source can"
-            if is_shared and settings.source_fallback
+            "only an operator's build.start can"
+            if is_shared and settings.build.source_place == naming.OWN_FIRST
             else "its next build cannot"
         )
         yield (

@@ -24,7 +24,6 @@ from doctor.object_storage import service_environment
 from service.config.variables import SettingsError
 
 SUBJECT: Final = "tenant isolation"
-_FALLBACK_VARIABLE: Final = "SOURCE_FALLBACK"
 _VARIABLE: Final = "TENANT_ISOLATION"
 _FUNCTION_SOURCE_PREFIX: Final = "io.knative.lambda/lambda-"
 
@@ -35,11 +34,11 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     if declared is None:
         return
     variables, live_objects = service_environment(manifests), LiveObjects(cluster)
-    if _VARIABLE not in variables:
+    if variables.get(_VARIABLE) != "true":
         yield Finding(
             SUBJECT,
             State.NOTE,
-            "off: the code of any tenant can read and change all other tenants' functions",
+            "off: all tenants trust each other, and the code of any of them can change all functions",
             "python -m engine config set tenantIsolation true, then check again for the consequences",
         )
         return
@@ -52,7 +51,7 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         return
     yield from _check_shared_credentials(variables)
     live = live_objects.find(declared)
-    if live is None or _VARIABLE in service_environment([declared | live]):
+    if live is None or service_environment([declared | live]).get(_VARIABLE) == "true":
         if enforcement == ENFORCED:
             yield Finding(SUBJECT, State.OK, "on")
         else:
@@ -65,7 +64,7 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         *_check_gateway(live_objects, manifests),
         *_check_secrets(cluster, namespace),
         *_check_jobs(cluster, namespace),
-        *_check_records(cluster, [*secrets, declared | live], has_fallback=_FALLBACK_VARIABLE in variables),
+        *_check_records(cluster, [*secrets, declared | live]),
     ]
     yield from consequences
     if not consequences:
@@ -162,13 +161,11 @@ def _check_jobs(cluster: Cluster, namespace: str) -> Iterator[Finding]:
         )
 
 
-def _check_records(
-    cluster: Cluster, live_manifests: Sequence[Manifest], *, has_fallback: bool
-) -> Iterator[Finding]:
+def _check_records(cluster: Cluster, live_manifests: Sequence[Manifest]) -> Iterator[Finding]:
     try:
         with open_settings(cluster, live_manifests) as settings:
             tenants = replace(settings.tenants, isolation=True)
-            isolated = replace(settings, tenants=tenants, source_fallback=has_fallback)
+            isolated = replace(settings, tenants=tenants)
             findings = [_note(found, remedy) for found, remedy in find_affected_functions(isolated)]
         yield from findings
     except (PlatformError, SettingsError, ValueError) as error:

@@ -7,9 +7,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from components.delivery_modes import AMQP
 from components.manifests.metadata import platform_labels
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
+from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings.cluster import KnativeSettings, NeighbourSettings, TlsSettings
+from components.settings.delivery import default_delivery
 from components.settings.installation import ENV_UP
 from components.settings.operators import NONE
 from components.settings.rabbitmq import RabbitmqSettings
@@ -18,7 +21,6 @@ from doctor import load_balancer, volumes
 from doctor.cluster import Cluster
 from doctor.survey import locate_components, survey_cluster
 from kn_common.kubernetes_client.selectors import selector_text
-from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 
 _KINDS: Final = ("dev", "stg", "prd")
 _MAX_SUFFIX: Final = 32
@@ -45,7 +47,7 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         *_choose_locations(configured, cluster),
         *stores,
         *_choose_storage_class(cluster, has_stores=bool(stores or configured.get("stores") == CLUSTER)),
-        *(Choice(*default) for default in NEW_STACK_DEFAULTS),
+        Choice("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the newest tested release"),
     ]
     # The file of a new project already has some of the values.
     return [choice for choice in choices if configured.get(choice.key, "") in ("", choice.value)]
@@ -60,14 +62,13 @@ def _choose_namespaces(stack: str, environment: str) -> Iterator[Choice]:
 
 
 def _choose_operators(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
-    survey = survey_cluster(cluster, over_amqp=configured.get("eventingDelivery", "").lower() == "amqp")
+    delivery = configured.get("eventingDelivery", "").lower() or default_delivery(environment)
+    survey = survey_cluster(cluster, over_amqp=delivery == AMQP)
     is_eks = configured.get("awsEksCluster")  # Its defaults assume an empty cluster.
     if survey.missing_operators:
         yield Choice("operators", ",".join(survey.missing_operators), "the cluster does not have them")
     elif is_eks:
         yield Choice("operators", NONE, "the cluster has them already")
-    if environment == "dev" and (survey.missing_operators or not survey.has_knative):
-        yield Choice("operatorsRequestsMillicores", "50", "lets the installation fit a node with four CPUs")
     if survey.has_knative:
         yield Choice("knativeManaged", "false", "the cluster has Knative already")
     elif annotations := load_balancer.choose_annotations(cluster):

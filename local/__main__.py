@@ -14,8 +14,6 @@ from kn_lambda.config.local_platforms import advertise
 from kn_lambda.config.settings import state_folder
 from kn_lambda.terminal.flags import parse_assignment
 
-_STACK_KEYS = ("defaults", "engine")
-
 
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
@@ -30,8 +28,7 @@ def _parse_arguments() -> argparse.Namespace:
         subparser.add_argument(
             "--traces", metavar="URL", default="", help="OTLP/HTTP endpoint for spans (default: none)"
         )
-        for key in _STACK_KEYS:
-            subparser.add_argument(f"--{key}", help=f"the stack key {key} (default: the stack file's value)")
+        subparser.add_argument("--engine", help="the stack key engine (default: the stack file's value)")
     run.add_argument(
         "--fresh", action="store_true", help="delete the functions of earlier sessions before starting"
     )
@@ -78,7 +75,7 @@ def main() -> int:
     try:
         if arguments.command == "deploy":
             return asyncio.run(commands_of.deploy(console, arguments.folder, work))
-        overrides = {key: value for key in _STACK_KEYS if (value := getattr(arguments, key))}
+        overrides = {"engine": arguments.engine} if arguments.engine else {}
         if arguments.command == "demo":
             return asyncio.run(commands_of.demo(console, work, arguments.traces, overrides=overrides))
         overrides |= dict(arguments.config)

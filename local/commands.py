@@ -16,7 +16,6 @@ from rich.console import Console
 from rich.text import Text
 
 from automation.source.languages import detect
-from components.settings.release_defaults import CURRENT_DEFAULTS
 from kn_lambda.config import local_platforms
 from kn_lambda.config.settings import state_folder
 from local import events_example, stack_configuration, start_message
@@ -247,8 +246,6 @@ async def start_session(session: Session, console: Console, *, fresh: bool) -> A
         remedy = f"remove it from --config or {stack_configuration.FILE}"
         warning = f"warning: the local platform ignores {key}; {remedy}"
         console.print(literal_text(warning, "yellow"), soft_wrap=True)
-    if session.configuration.settings.defaults != CURRENT_DEFAULTS:
-        console.print(literal_text(start_message.DEFAULTS_NOTICE), soft_wrap=True)
     addresses = await session.start(report, fresh=fresh)
     console.print(f"  {duration(time.monotonic() - started_at):>8}  ready", highlight=False)
     return addresses

@@ -21,7 +21,6 @@ OUTCOME_KEY: Final = "outcomeCallbackKey"
 
 _LOCAL_DEFAULTS: Final = {
     "environment": ENVIRONMENT,
-    "serviceConsole": "true",
     "driftChecksPerMinute": "0",
 }
 _EMULATED_GROUPS: Final = {"registry", "scan", "storage"}
@@ -32,7 +31,7 @@ _EMULATED_KEYS: Final = {
 }
 """Keys of the control plane for something that the emulator replaces or lacks."""
 _INDIRECT_KEYS: Final = {
-    *("defaults", "eventingDelivery", "eventingSwitch", "buildMaxFileMib", "buildMaxTotalMib"),
+    *("eventingDelivery", "eventingSwitch", "buildMaxFileMib", "buildMaxTotalMib"),
     *("serviceLogLevel", "serviceSourceRate", "serviceSourceBurst", "notifiNamespace", "notifiVariables"),
     *("storageContextDays", "storageExpiry"),
 }
@@ -54,8 +53,7 @@ class StackConfiguration:
     @property
     def builds_shared_code(self) -> bool:
         """Whether an operator's `build.start` finds code in `global/`."""
-        is_restricted = self.settings.tenants.isolation or self.settings.builds.source_place == naming.OWN
-        return self.settings.has_source_fallback or not is_restricted
+        return self.settings.builds.source_place == naming.OWN_FIRST
 
 
 def load(overrides: Mapping[str, str] | None = None) -> StackConfiguration:

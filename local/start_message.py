@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from components.settings.release_defaults import CURRENT_DEFAULTS
 from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from kn_lambda.terminal import hints
 from local.api_tokens import tokens_file
@@ -20,10 +19,6 @@ GATED_EXAMPLE: Final = "four-eyes"
 """The example whose changes require approval. Users deploy it themselves to see the gate."""
 FRESH_COMMAND: Final = "make run FRESH=1" if IS_CHECKOUT else "kn-lambda run --fresh"
 """The command that starts an empty platform."""
-DEFAULTS_NOTICE: Final = (
-    f"note: a new installation has other defaults; to use them, pass --config defaults={CURRENT_DEFAULTS} "
-    "to `kn-lambda run`" + (f", or DEFAULTS={CURRENT_DEFAULTS} to `make`" if IS_CHECKOUT else "")
-)
 ISOLATION_NOTICE: Final = (
     "tenantIsolation is on: events and responses of functions are checked, and secrets and code are the "
     "tenant's own. Functions and builds are processes of your user, so nothing stops their code from reading "

@@ -151,7 +151,6 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     tokens = Tokens(
         settings.api_tokens_file,
         automation.stored_tokens,
-        deploy_manages_tokens=settings.deploy_manages_tokens,
         allows_user_tokens=bool(settings.identity and settings.identity.tokens),
     )
     automation.purge_dead_letters = functools.partial(

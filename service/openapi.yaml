@@ -508,7 +508,7 @@ paths:
       description: Needs a token with the `deploy` permission. On port 8081, a function of the same tenant needs no token.
       responses:
         '200':
-          description: "The function's response. With `defaults: v0.5`, it has `error` if the handler has returned a status of 400 or more."
+          description: "The function's response. It has `error` if the handler has returned a status of 400 or more."
           content: &invocation_reply {application/json: {schema: {$ref: '#/components/schemas/InvocationReply'}}}
         '202': {description: The durable run continues., content: *invocation_reply}
         '400': &invocation_error

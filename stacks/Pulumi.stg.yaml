@@ -1,10 +1,8 @@
 # The configuration of the stack stg. See docs/reference/stack-keys.md.
 config:
   knative-lambda:environment: stg
-  # Recommended for a new stack. For an existing one, read docs/operations/upgrade.md first.
-  # knative-lambda:defaults: v0.5 # selects the settings of this release, such as tenant isolation
+  # Set the next key in a new stack only, because RabbitMQ cannot skip a minor version.
   # knative-lambda:rabbitmqImage: docker.io/library/rabbitmq:4.3.6-management # the newest tested release
-  # knative-lambda:eventingDelivery: amqp # Triggers are not highly available
   # On EKS, set the next key and the region. For other providers, see registryAddress and storageEndpoint.
   # knative-lambda:awsEksCluster: my-cluster
   aws:region: us-west-2

@@ -240,7 +240,6 @@ def _detect(files: Code, request: CodeRequest, settings: AutomationSettings) -> 
             code,
             language,
             handler,
-            by_definition=settings.has_defaults("v0.5"),
             running=request.running if handler else kept.handler if kept else "",
             version=kept.detection_version if kept else DETECTION_VERSION,
         )

@@ -123,12 +123,11 @@ class Dispatcher:
         self._counted_queues = [queues.internal, *shared[:1]]
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
-        if self._replica.shares.is_enforced:
-            await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
-            await self._subscribe(connection, queues.shares, self._on_shares)
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
-            self._first_count.set()  # A reconnection does not wait again.
+        await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
+        await self._subscribe(connection, queues.shares, self._on_shares)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
+        self._first_count.set()  # A reconnection does not wait again.
         for queue in (
             queues.leader,
             queues.internal,

@@ -31,7 +31,7 @@ class Replica:
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
         """For reading and managing backlog queues."""
         self.backlogs = Backlogs(system)
-        self.shares = DeadLetterShares(config.defaults, system)
+        self.shares = DeadLetterShares(system)
         self.outcomes = OutcomeRetries(config, self.backlogs, system)
 
     async def close(self) -> None:

@@ -77,7 +77,6 @@ class DeadLetterCounts:
         return {
             "functions": self._counts,
             "above_share": above_share,
-            "discards": self._shares.is_enforced,
             "ample_room": self._shares.usage[DeadLetterQueue.WAITING].has_ample_room,
             "lost_outcomes": self._shares.lost_outcomes.read(),
         }

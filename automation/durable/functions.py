@@ -35,7 +35,6 @@ from automation.functions.replies import ACCEPTED
 from automation.functions.shortages import Shortage
 from automation.functions.state import Deployment, FunctionState
 from automation.invocations import messages, responses
-from automation.invocations.chains import Chain
 from automation.invocations.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.invocations.responses import InvocationInterrupted, ResponseWithheld
 from automation.outbox.cloudevents import Message
@@ -131,8 +130,7 @@ class DurableFunctions:
             "metadata": metadata,
             "by": meta.sender.name if meta.sender else "",
         }
-        keeps_chain = self._settings.functions.loop_detection or Chain.of(invocation.chain).follows_failure
-        if invocation.chain and keeps_chain:  # Otherwise a run ends its chain.
+        if invocation.chain:
             origin["chain"] = dict(invocation.chain)
         self.open_runs.require_capacity(invocation.function)
         execution = self.executions.start(run, {**self._function_origin(state), **origin})

@@ -52,7 +52,7 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
         raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
-    if build_results.names_build(event) or settings.build.source_place != naming.OWN:
+    if build_results.names_build(event) or not settings.confines_code:
         return event
     tag = image.partition("@")[0]
     if problems := _foreign_image_problems(image if tag == repository else tag, event.function, settings):
@@ -91,7 +91,7 @@ def _foreign_image_problems(image: str, function: FunctionId, settings: Automati
     """Return why an image may contain another function's code, if code is isolated by function."""
     repository = settings.image_repository
     name = image.removeprefix(repository)
-    if settings.build.source_place != naming.OWN or name == image or name[:1] not in ("", ":", "@"):
+    if not settings.confines_code or name == image or name[:1] not in ("", ":", "@"):
         return []
     if any(naming.is_own_image(name[1:], own_name) for own_name in function.possible_names):
         return []

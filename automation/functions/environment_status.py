@@ -85,8 +85,6 @@ class EnvironmentObservations:
     """What is running out on the volume of the in-cluster storage."""
     tenant_isolation: str | None = None
     """One of the states in `isolation_status`. Tenants do not get it."""
-    requires_isolation: bool = False
-    """Whether isolation that is not enforced is a failure."""
     dead_letter_report: DeadLetterReport = field(default_factory=DeadLetterReport)
     lost_outcomes: Mapping[str, float] = field(default_factory=dict)
     """The Unix time at which each tenant last lost an outcome."""
@@ -170,7 +168,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         conditions += [
             Condition(
                 reason=Reason.NOT_ISOLATED,
-                level=Level.FAILED if observed.requires_isolation else Level.ASKS,
+                level=Level.FAILED,
                 title="Tenant isolation is not enforced",
                 cause="the cluster ignores NetworkPolicies, so functions can reach the Broker and each other",
                 note=f"To enforce it, {ENFORCEMENT_REMEDY}.",

@@ -21,8 +21,6 @@ class DeadLetterReport:
     """The numbers of dead letters by the functions' full names."""
     above_share: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """The same including overflow, for each tenant that is above its share of the queue."""
-    discards: bool = False
-    """Whether the further dead letters of these tenants are discarded."""
     has_ample_room: bool = False
     """Whether the queue is known to be less than half full."""
     lost_outcomes: Mapping[str, float] = field(default_factory=dict)
@@ -47,7 +45,7 @@ def dead_letter_conditions(name: str, report: DeadLetterReport) -> Iterator[Cond
 
 def discard_conditions(name: str, report: DeadLetterReport) -> Iterator[Condition]:
     """Yield a condition if a function's failed events are discarded, whichever function has caused that."""
-    if report.discards and (tenant := _owner_of(name)) in report.above_share:
+    if (tenant := _owner_of(name)) in report.above_share:
         yield Condition(
             reason=Reason.DEAD_LETTER_SHARE,
             level=Level.ASKS,
@@ -69,12 +67,9 @@ def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
         )
         yield Condition(
             reason=Reason.DEAD_LETTER_SHARE,
-            level=Level.ASKS if report.discards else Level.FAILED,
+            level=Level.ASKS,
             title=f"{label} is filling the dead-letter queue",
-            cause=f"further failed events of tenant {tenant} are not kept"
-            if report.discards
-            else "fix or pause it and purge its dead letters, or set `defaults: v0.5` to limit each tenant",
-            note="" if report.discards else "A full queue affects the events of all tenants.",
+            cause=f"further failed events of tenant {tenant} are not kept",
             remedies=(purge, _build_view_remedy(name)),
         )
 

@@ -45,7 +45,6 @@ from components.manifests.notifi import build_notifi_variables
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings import function_roles
-from components.settings.functions import SERVICE
 from components.settings.tenant_placement import Workload
 
 START_EVENTS: Final = "start_events"
@@ -442,10 +441,7 @@ def history_settings_of(deployment: Deployment | None, settings: AutomationSetti
 
 def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the URL for a durable or suspended function's start events. Empty means the function itself."""
-    if settings.triggers and state.suspended:
-        return settings.start_events_url
-    uses_control_plane = settings.triggers and settings.functions.durable_events == SERVICE
-    return settings.start_events_url if uses_control_plane and state.is_durable else ""
+    return settings.start_events_url if settings.triggers and (state.suspended or state.is_durable) else ""
 
 
 def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
@@ -464,8 +460,7 @@ def delivery_settings(
         **({"attempts": attempts} if attempts else {}),
         **({"renamed_to": state.function.name} if state.function.is_renamed else {}),
         "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
-        "durable": bool(state.shutdown)
-        or (state.is_durable and settings.functions.durable_events == SERVICE),
+        "durable": bool(state.shutdown) or state.is_durable,
     }
 
 

@@ -13,10 +13,9 @@ from components.manifests import aws_regions
 
 
 def select_own_path(tenant: str, settings: AutomationSettings) -> str:
-    """Return the path for a tenant's private images. Older stacks have it at the top of the registry."""
-    is_nested = settings.has_defaults("v0.5") or tenant.startswith(image_names.PLATFORM_PREFIX)
-    parent = f"/{image_names.PLATFORM_PREFIX}-tenants-{settings.environment}" if is_nested else ""
-    return image_names.normalize_prefix(f"{settings.registry}{parent}/{tenant}")
+    """Return the path for a tenant's private images."""
+    parent = f"{image_names.PLATFORM_PREFIX}-tenants-{settings.environment}"
+    return image_names.normalize_prefix(f"{settings.registry}/{parent}/{tenant}")
 
 
 def find_problems(image: str, tenant: str, settings: AutomationSettings) -> list[str]:

@@ -88,7 +88,7 @@ class DeadLetterSink(Protocol):
 class CustomEventRouter:
     """Forwards events to their subscribers. Use it from one event loop only.
 
-    Loops are stopped only if there is an `on_loop`. It gets the function, the attributes and the reason.
+    When a loop is stopped, `on_loop` gets the function, the attributes and the reason.
     """
 
     def __init__(
@@ -102,7 +102,7 @@ class CustomEventRouter:
         dead_letters: DeadLetterSink | None = None,
         system: System = REAL,
         *,
-        on_loop: Callable[[FunctionId, Mapping[str, str], str], None] | None = None,
+        on_loop: Callable[[FunctionId, Mapping[str, str], str], None],
     ) -> None:
         self._on_loop = on_loop
         self._subscribers = subscribers
@@ -203,8 +203,6 @@ class CustomEventRouter:
         return functions
 
     def _check_loops(self, attributes: Mapping[str, str], functions: Sequence[FunctionId]) -> LoopCheck:
-        if self._on_loop is None:
-            return LoopCheck(attributes, ())
         check = check_loops(attributes, functions, self._subscribers.subscriptions)
         for function in check.stopped:
             self._on_loop(function, attributes, LoopStopped([function]).message)

@@ -59,8 +59,6 @@ class InvocationHandler:
     periodic_tasks: PeriodicTasks
     readers: BoundedExecutor
     system: System
-    marks_error_statuses: bool
-    """Whether clients get an error for a returned error status. Functions and the Broker never do."""
     _follow_ups: set[asyncio.Task[None]] = field(default_factory=set, init=False)
 
     async def handle(self, event: Invocation | JobStart | CustomEvent) -> Reply:
@@ -93,12 +91,7 @@ class InvocationHandler:
             publishing = self._start_follow_up(self._publish_returned_events(event, reply.answer))
             await asyncio.wait([publishing], timeout=MAX_PUBLISH_WAIT_SECONDS)
         is_for_client = not (event.meta.is_nested or event.meta.is_from_broker)
-        if (
-            self.marks_error_statuses
-            and is_for_client
-            and reply.answer
-            and may_have_error_status(reply.answer)
-        ):
+        if is_for_client and reply.answer and may_have_error_status(reply.answer):
             marked = await large_payloads.run(len(reply.answer.body), mark_error_status, reply.answer)
             return replace(reply, answer=marked)
         return reply

@@ -1,7 +1,7 @@
 """Decides when the scheduler learns the outcome of a `build.start`, and what it is told.
 
-A build that fails is reported at once. An image may still fail to start, so with `defaults: v0.5` a request
-then stays in the function's record until its code is ready, has failed or is replaced.
+A build that fails is reported at once. An image may still fail to start, so a request then stays in the
+function's record until its code is ready, has failed or is replaced.
 """
 
 from collections.abc import Iterator
@@ -21,13 +21,13 @@ class BuildCallbacks(NamedTuple):
     pending: tuple[PendingCallback, ...]
 
 
-def resolve_callbacks(change: StateChange, *, awaits_readiness: bool) -> BuildCallbacks:
+def resolve_callbacks(change: StateChange) -> BuildCallbacks:
     """Return the requests that a change ends, and those that still wait."""
     if not change.recorded:
         return BuildCallbacks({}, change.before.pending_callbacks)
     errors, built, pending = {}, [*change.before.pending_callbacks], []
     for context_id, content_hash, build_error in _list_finished_builds(change):
-        if build_error or not awaits_readiness:
+        if build_error:
             errors[context_id] = build_error
         else:
             built.append(PendingCallback(context_id=context_id, content_hash=content_hash))

@@ -47,8 +47,6 @@ class OutboxConfig:
     environment: str
     url_of: Callable[[str], str]
     """Returns the URL of a function by the name of its Knative Service."""
-    awaits_readiness: bool = False
-    """Whether a build's callback reports the deployment, and not only the image."""
 
 
 def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEvent, ...]:
@@ -58,7 +56,7 @@ def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEven
     function_events = _function_events(change.before, change.after, config.url_of(change.after.function.name))
     derived = [
         *_build_events(change),
-        *_callback_events(change, config),
+        *_callback_events(change),
         *function_events,
         *alert_events(change),
         *_audit_events(change),
@@ -102,8 +100,8 @@ def _build_events(change: StateChange) -> Iterator[EventData]:
         )
 
 
-def _callback_events(change: StateChange, config: OutboxConfig) -> Iterator[EventData]:
-    callbacks = resolve_callbacks(change, awaits_readiness=config.awaits_readiness)
+def _callback_events(change: StateChange) -> Iterator[EventData]:
+    callbacks = resolve_callbacks(change)
     for context_id, error in callbacks.errors.items():
         yield CALLBACK, scheduler_callback(context_id, not error, (), error), Kind.CALLBACKS
 

@@ -195,7 +195,7 @@ class Outbox:
                 f"{len(waiting)} events of {decided.function} are waiting to be sent to the Broker, which "
                 "is the limit; retry when the Broker is available"
             )
-        callbacks = resolve_callbacks(change, awaits_readiness=self._config.awaits_readiness)
+        callbacks = resolve_callbacks(change)
         return replace(decided, outbox=(*waiting, *new_events), pending_callbacks=callbacks.pending)
 
     def schedule_recorded(self, stack: str, state: FunctionState) -> None:

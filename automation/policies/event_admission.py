@@ -117,7 +117,7 @@ def check_with_state(
     if isinstance(event, FunctionRollback) and event.release:
         event = releases.resolve_rollback(event, state)
         _require_startable(state, revisions.rollback_target(state, event), deps)
-    if isinstance(event, FunctionDeploy) and deps.settings.functions.ownership_check:
+    if isinstance(event, FunctionDeploy):
         _require_ownership(event, state)
     if isinstance(event, BuildComplete | BuildFailed):
         admission.require_verified_result(event, deps.settings)

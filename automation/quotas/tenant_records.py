@@ -91,10 +91,7 @@ _DEFAULT: Final = TenantRecord()
 class TenantRecords:
     """Thread-safe. Until the first read has succeeded, `read` and the checks block or raise PlatformError."""
 
-    def __init__(
-        self, objects: Bucket, marker: TaskCursor, system: System, *, stops_code: bool = False
-    ) -> None:
-        self._stops_code = stops_code
+    def __init__(self, objects: Bucket, marker: TaskCursor, system: System) -> None:
         self._documents = Documents(objects, system)
         self._marker = marker
         self._system = system
@@ -128,7 +125,7 @@ class TenantRecords:
 
     def must_stop(self, function: FunctionId) -> bool:
         """Return whether a function must have no pods. A paused one keeps them, so that a fix can start."""
-        return self._stops_code and self.read(function.owner).state != State.ACTIVE
+        return self.read(function.owner).state != State.ACTIVE
 
     def is_applied(self, function: FunctionId, *, suspended: bool, shutdown: Shutdown | None) -> bool:
         """Return whether a function in this state follows its tenant's record, or will once it is ready."""

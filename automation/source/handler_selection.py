@@ -1,8 +1,7 @@
 """Selects the handler of a deployment. The module has no side effects.
 
 There are three opinions: the entry that the function runs, the best of `handler_candidates`, and the file
-that `languages` finds by its name. With `defaults: v0.5` they count in this order. On other stacks the name
-decides, unless its file would be rejected, or is only a helper of the running entry.
+that `languages` finds by its name. They count in this order.
 """
 
 import contextlib
@@ -57,13 +56,12 @@ def select(
     language: str | None = None,
     named: str = "",
     *,
-    by_definition: bool = True,
     running: str = "",
     version: int | None = DETECTION_VERSION,
 ) -> Selection:
     """Return the entry point. `running` and `version` are the serving revision's. Raises UnknownLanguage."""
     if named or code.start_command:  # What the user declares needs no guess.
-        return Selection(_locate_named(code, language, named, running, by_definition=by_definition))
+        return Selection(_locate_named(code, language, named, running))
     by_name, rejection = None, UnknownLanguage()
     try:
         if running:
@@ -78,21 +76,17 @@ def select(
     preferred = by_name.entry if by_name and not by_name.web and by_name.language is not DOCKERFILE else ""
     kept = _locate_running(code, language, running, version)
     ranked = handler_candidates.rank_candidates(code, language, preferred, kept.entry if kept else "")
-    # Without `defaults: v0.5`, definitions count only where the names would fail the deployment.
-    may_choose = by_definition or by_name is None or _is_rejected(code, by_name)
     if not (by_name or kept) and ranked and _has_web_member(code, language):
         raise rejection  # The caller serves that member, and not a script beside it.
-    if kept and by_name and not _stays(code, kept, ranked, preferred, version, may_choose=may_choose):
+    if kept and by_name and not _stays(code, kept, ranked, preferred, version):
         kept = None
     if kept and by_name and kept.entry == preferred:  # Its reason mentions an unused start command.
         kept = replace(kept, reason=by_name.reason)
-    chosen = kept or (_choose(code, language, ranked, by_name) if may_choose else None) or by_name
+    chosen = kept or _choose(code, language, ranked, by_name) or by_name
     if chosen is None:
         raise rejection
     own = None if chosen.web else next((each for each in ranked if each.entry == chosen.entry), None)
-    runs_handler = (
-        may_choose and own and own.rank is Rank.HANDLER and (chosen.function or not own.shadowed_by)
-    )
+    runs_handler = own and own.rank is Rank.HANDLER and (chosen.function or not own.shadowed_by)
     nested = handler_candidates.find_nested_handlers(code, language, ranked) if own else []
     notes = _describe_choice(code, chosen, ranked + nested, is_kept=bool(kept))
     if own and (
@@ -103,7 +97,7 @@ def select(
             f"`handler`, or set spec.runtime.handler to {_label(code, own.entry, own.function)} if "
             "that should run"
         )
-        if may_choose and not kept:  # The function would keep the fallback even after the file is corrected.
+        if not kept:  # The function would keep the fallback even after the file is corrected.
             raise AmbiguousEntryPoint(problem)
         notes += (problem,)
     return Selection(chosen, _RUNS_HANDLER if runs_handler else DETECTION_VERSION, notes)
@@ -125,16 +119,14 @@ def _is_rejected(code: Code, detected: DetectedHandler) -> bool:
     return False
 
 
-def _locate_named(
-    code: Code, language: str | None, named: str, running: str, *, by_definition: bool
-) -> DetectedHandler:
+def _locate_named(code: Code, language: str | None, named: str, running: str) -> DetectedHandler:
     """Return a configured handler. If it has no module, prefer the only file that defines it."""
     if code.start_command or named == OWN_SERVER or not named.isidentifier():
         return languages.detect(code, language, named)
     with contextlib.suppress(UnknownLanguage):
         by_name = languages.detect(code, language, named)
         is_settled = by_name.web or by_name.language is GO or by_name.entry not in code
-        if is_settled or not by_definition or by_name.name_for_wrapper(code) == running:
+        if is_settled or by_name.name_for_wrapper(code) == running:
             return by_name
         if handler_files.defines(code, by_name.entry, named):
             return by_name
@@ -184,22 +176,18 @@ def _stays(
     ranked: list[Candidate],
     preferred: str,
     version: int | None,
-    *,
-    may_choose: bool,
 ) -> bool:
     """Return whether the running entry takes precedence over the file that the names select."""
-    if preferred == kept.entry:
+    if preferred == kept.entry or kept.language is DOCKERFILE:
         return True
-    if kept.language is DOCKERFILE:  # Where the names decide, a new handler file replaces it.
-        return may_choose
     ranks = {each.entry: each.rank for each in ranked}
     if not preferred:  # `existing_functions` has already weighed it against a web application.
-        return may_choose and ranks.get(kept.entry, Rank.HELPER) > Rank.HELPER
+        return ranks.get(kept.entry, Rank.HELPER) > Rank.HELPER
     is_better = ranks.get(kept.entry, Rank.HELPER) > ranks.get(preferred, Rank.HELPER)
     if preferred == handler_candidates.find_main(code) and preferred in ranks:
         # Unless a handler has outranked the main file, package.json has only now named it.
         return is_better and version == _RUNS_HANDLER
-    return is_better or may_choose
+    return True
 
 
 def _to_handler(candidate: Candidate) -> DetectedHandler:

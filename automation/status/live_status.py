@@ -50,7 +50,7 @@ from automation.status.backlogs import Backlogs
 from automation.status.crash_loops import CrashLoops
 from automation.status.schedules import ScheduleMonitor
 from components import naming
-from components.settings.delivery import group_by_trigger
+from components.settings.delivery import EVENT_TYPES, group_by_trigger
 from kn_common.system import System
 
 _T = TypeVar("_T")
@@ -287,8 +287,7 @@ class LiveStatus:
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
-        delivery = self._settings.delivery
-        own = group_by_trigger(delivery.event_types, is_shared=delivery.eventing_shared_triggers)
+        own = group_by_trigger(EVENT_TYPES, is_shared=self._settings.environment != "local")
         names = [naming.CUSTOM_EVENTS_TRIGGER, *own]
         return await _or_default(
             self._readers.run(partial(self._triggers.find_unready, names), requester()), []

@@ -44,7 +44,7 @@ class TenantManager:
     ) -> TenantRecord:
         """Change the given fields, or create a deleted tenant again. `grants` are stack keys that name it."""
         # A late webhook that resumes a customer must not unblock its ID.
-        may_create = quotas is not None or suspended is None or not self.deps.settings.has_defaults("v0.5")
+        may_create = quotas is not None or suspended is None
 
         def change(record: TenantRecord) -> TenantRecord:
             if record.is_being_deleted or (record.is_gone and (grants or not may_create)):

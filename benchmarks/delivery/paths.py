@@ -19,6 +19,7 @@ from benchmarks.other_release import use_control_plane
 from components import naming
 from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests import consumer
+from components.manifests.function import START_EVENT
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
 from kn_common.ports import reserve_port
 from local.client import TRIGGERS, Client
@@ -32,11 +33,10 @@ BASELINE: Final = "120b5d4d"
 """The commit of release 0.2.0."""
 PREVIOUS_RELEASE: Final = "e7e5563e"
 _START_SECONDS: Final = 60
-_NEW_STACK: Final = DeliverySettings(parser_start_reply=False)
 REPLAY_VARIABLES: Final = {
     "DLQ_NAME": ARGS.dead_letter_queue,
     "TARGET_QUEUE": ARGS.events_queue,
-    "REPLAY_INTERVAL_SECONDS": str(_NEW_STACK.dead_letter_replay_seconds),
+    "REPLAY_INTERVAL_SECONDS": str(DeliverySettings.dead_letter_replay_seconds),
 }
 
 
@@ -130,7 +130,7 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
     """
     session = setup.session
     assert session.addresses is not None
-    variables = {"BROKER_URL": broker_url, "PARSER_START_REPLY": "false", "DRIFT_CHECKS_PER_MINUTE": "0"}
+    variables = {"BROKER_URL": broker_url, "DRIFT_CHECKS_PER_MINUTE": "0"}
     if root.name != BASELINE:
         session.service_environment = variables
         use_control_plane(session, root)
@@ -192,7 +192,7 @@ def consumer_variables(
         "PREFETCH": "50" if is_baseline else str(consumer.PREFETCH),
         "FUNCTION_URL": f"{setup.function_url}/?{{name}}",
         "SUBSCRIBER_URL": f"{service_url}/",
-        "SUBSCRIBER_TYPES": ",".join(EVENT_TYPES if is_baseline else _NEW_STACK.event_types),
+        "SUBSCRIBER_TYPES": ",".join((*EVENT_TYPES, START_EVENT) if is_baseline else EVENT_TYPES),
     }
 
 

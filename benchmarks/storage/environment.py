@@ -18,7 +18,6 @@ from automation.events.model import FunctionId
 from automation.functions import serialization
 from automation.settings import AutomationSettings
 from benchmarks.storage.s3_server import S3Server
-from components.settings.release_defaults import CURRENT_DEFAULTS
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.emulator.addresses import Addresses
@@ -122,7 +121,7 @@ async def start_environment() -> AsyncIterator[Environment]:
             "THIRD_PARTY_BUILD_RATE": "0",
             "SKIPPED_SECONDS_FILE": str(folder / "skipped"),
         }
-        stack = stack_configuration.load({"defaults": CURRENT_DEFAULTS, "driftChecksPerMinute": "30"})
+        stack = stack_configuration.load({"driftChecksPerMinute": "30"})
         session = Session(
             folder / "data",
             folder / "cache",

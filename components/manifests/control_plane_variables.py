@@ -96,8 +96,6 @@ class ControlPlaneVariables:
     """Bucket of build contexts. Defaults to the environment's bucket."""
     storage_ownership: str = setting(one_of(CREATED, CLAIMED), "", variable="STORAGE_OWNERSHIP")
     """Whether the stack has created the buckets, or the operator has claimed the context bucket."""
-    source_fallback: bool = setting(FLAG, False, variable="SOURCE_FALLBACK")
-    """Whether an operator's `build.start` reads the shared location if an isolated tenant has no code."""
     source_max_file_bytes: int = setting(_SOURCE_BYTES, SOURCE_FILE_BYTES, variable="SOURCE_MAX_FILE_BYTES")
     """Maximum size of one file of a function."""
     source_max_total_bytes: int = setting(

@@ -3,7 +3,10 @@
 from typing import Final
 
 REQUESTS: Final = ("100m", "128Mi")
-LIMITS: Final = ("500m", "512Mi")
+LIMITS: Final = ("1", "512Mi")
+"""With a whole CPU, an instance starts without throttling."""
+TMP_MIB: Final = 2048
+"""One function cannot fill a shared node's disk."""
 MIN_SCALE: Final = 0
 MAX_SCALE: Final = 10
 TIMEOUT_SECONDS: Final = 60

@@ -49,21 +49,21 @@ def enlarge_capacity(
     *,
     pods: int | None,
     warm_pods: int,
-    millicores: int | None,
+    millicores: int,
     proxy: Compute | None = None,
 ) -> Capacity:
-    """Return default capacity with room for warm instances, and for a higher default CPU limit.
+    """Return default capacity with room for warm instances, and for the default CPU limit.
 
     Kubernetes counts an idle pod like a busy one, and evicts none to admit another. The `warm_pods` are
     therefore added to the functions' share. The CPU limits are derived from the number of pods, because a
     limit reserves nothing on a node. `pods` is the operator's number, if there is one.
     """
     cpu_request, memory_request = function_defaults.REQUESTS
-    cpu_limit, memory_limit = function_defaults.LIMITS
+    _, memory_limit = function_defaults.LIMITS
     container = Compute(
         cpu_requests=round(parse_millicores(cpu_request)),
         memory_requests=int(memory_request.removesuffix("Mi")),
-        cpu_limits=millicores or round(parse_millicores(cpu_limit)),
+        cpu_limits=millicores,
         memory_limits=int(memory_limit.removesuffix("Mi")),
     )
     warm = (container + (proxy or QUEUE_PROXY)).times(warm_pods)

@@ -130,7 +130,7 @@ class ServiceArgs:
     """Maximum number of events per second from one source, per pod. None means no limit."""
     source_burst: int | None = None
     """Maximum burst of events from one source, per pod. If None, the control plane's default applies."""
-    wait_for_ready: bool = False
+    wait_for_ready: bool = True
     """Whether `up` waits until the pods are ready."""
     priority_class: str = ""
     """Existing PriorityClass of the pods. If empty, the cluster's default is used."""

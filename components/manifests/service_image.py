@@ -77,8 +77,6 @@ class ServiceImageArgs:
     architecture: str = ""
     executor: Compute = EXECUTOR_COMPUTE
     deadline_seconds: int = 1800
-    uploads_sources: bool = False
-    """Whether a hook writes the sources into their ConfigMaps, which keeps them out of the stack's state."""
 
 
 def name_build(source_hash: str) -> str:

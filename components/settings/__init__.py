@@ -2,7 +2,6 @@
 
   stack_configuration  PlatformSettings: all groups in one object, read from a program's configuration
   environment_defaults  quotas and sizes of dev, stg and prd (pure)
-  release_defaults  the defaults that the key `defaults` selects (pure)
   inputs      accepts typed values and outputs from a program
   fields      declares the options of a group: keys, variables, allowed values and defaults (pure)
   shared_settings  the values that a group can read from other groups (pure)

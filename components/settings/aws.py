@@ -7,8 +7,6 @@ from components.manifests.aws_regions import Cloud
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.registry import ECR
-from components.settings.release_defaults import CURRENT_DEFAULTS
-from components.settings.shared_settings import SharedSettings
 
 EKS_DEFAULTS: Final = {"operators": "all", "observabilityEnabled": "false"}
 """The defaults with `awsEksCluster`. A new cluster has neither the operators nor Prometheus."""
@@ -39,7 +37,7 @@ class AwsSettings(Group):
     eks_cluster: str = setting(
         values.matching(r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}", "the name of an EKS cluster, not its ARN"), ""
     )
-    """EKS cluster in which the environment runs. Requires `defaults`.
+    """EKS cluster in which the environment runs.
 
     The stack looks up its account and its OIDC provider, and derives `awsNameSuffix`. The key also changes
     two defaults to suit a new cluster: `operators` to `all`, and `observabilityEnabled` to `false`.
@@ -47,7 +45,7 @@ class AwsSettings(Group):
     Type: cluster name.
     """
     name_suffix: str = setting(values.matching(r"[a-z0-9]{1,20}", "1 to 20 lowercase letters and digits"), "")
-    """Appended to the default names of new buckets, repositories and IAM roles. Requires `defaults`.
+    """Appended to the default names of new buckets, repositories and IAM roles.
 
     Existing ones keep their names. Two stacks with the same `environment` need different suffixes.
 
@@ -85,7 +83,7 @@ class AwsSettings(Group):
 
     With `awsEksCluster`, it also associates them with the service accounts.
 
-    Default: `true` with `defaults`, if no key names a cluster, an OIDC provider or a role; otherwise `false`.
+    Default: `true` if no key names a cluster, an OIDC provider or a role; otherwise `false`.
     """
 
     @property
@@ -108,14 +106,6 @@ class AwsSettings(Group):
         return [
             "awsOidcProviderArn and awsOidcIssuerUrl are both set; keep awsOidcProviderArn if the "
             "provider exists in IAM, or awsOidcIssuerUrl to create it"
-        ]
-
-    def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject the keys that change default names, unless existing resources would keep theirs."""
-        return [
-            f"{key} is {value!r}, but defaults is not set; set it to {CURRENT_DEFAULTS}, or remove {key}"
-            for key, value in (("awsEksCluster", self.eks_cluster), ("awsNameSuffix", self.name_suffix))
-            if value and not settings.defaults
         ]
 
     def without_account(self, registry_provider: str) -> list[str]:

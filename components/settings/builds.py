@@ -134,7 +134,13 @@ class BuildSettings(Group):
 
     The wait for images is limited to 120 seconds.
     """
-    requests_millicores: int = setting(_COMPUTE, EXECUTOR.cpu_requests, variable="BUILD_REQUESTS_MILLICORES")
+    requests_millicores: int = setting(
+        _COMPUTE,
+        EXECUTOR.cpu_requests,
+        # With this, `dev` fits two nodes with two CPUs each, together with one build.
+        derived=lambda environment, _: 100 if environment == "dev" else EXECUTOR.cpu_requests,
+        variable="BUILD_REQUESTS_MILLICORES",
+    )
     """CPU request of a build's executor in millicores. The namespace quota is adjusted to match."""
     requests_mib: int = setting(_COMPUTE, EXECUTOR.memory_requests, variable="BUILD_REQUESTS_MIB")
     """Memory request of a build's executor in MiB. The namespace quota is adjusted to match."""
@@ -168,16 +174,14 @@ class BuildSettings(Group):
 
     Default: `10000`.
     """
-    source_place: str = setting(values.choice(*naming.SOURCE_PLACES), "", variable="SOURCE_PLACE")
+    source_place: str = setting(
+        values.choice(*naming.SOURCE_PLACES), naming.OWN_FIRST, variable="SOURCE_PLACE"
+    )
     """Location of function code in the source bucket.
 
-    `shared` uses `global/parser/{parser}/` for all tenants. `own` uses
-    `third-party/{tenant}/parser/{parser}/`. `own-first` tries the tenant's location, then the shared one.
-
-    With `tenantIsolation`, only `own` is allowed. If the key is not set and the stack sets `defaults`,
-    an operator's `build.start` still falls back to the shared location.
-
-    Default: `shared`, or `own` with `tenantIsolation`.
+    `own` uses only `third-party/{tenant}/parser/{parser}/`. `own-first` falls back to
+    `global/parser/{parser}/`, which all tenants share. With `tenantIsolation`, only an operator's
+    `build.start` reads that location.
     """
     max_file_mib: int = setting(values.count, 0)
     """Maximum size of one source file in MiB.

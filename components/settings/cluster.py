@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.external_secrets import KINDS, RABBITMQ, STORES
-from components.manifests.knative import INACTIVE_REVISIONS, INGRESSES, SERVING
+from components.manifests.knative import INACTIVE_REVISIONS, INGRESSES, PROBE_MILLISECONDS, SERVING
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.shared_settings import SharedSettings
@@ -31,19 +31,17 @@ class KnativeSettings(Group):
     """
     eventing_namespace: str = setting(values.label, "knative-eventing")
     """Namespace of Knative Eventing. For Knative Serving, see `servingNamespace`."""
-    eventing_minimal: bool = setting(values.flag, False)
+    eventing_minimal: bool = setting(values.flag, True)
     """Whether Knative Eventing runs only the pods that the platform uses.
 
     With `true`, InMemoryChannels, channel-based Brokers, JobSinks and RequestReplies do not work anywhere in
     the cluster.
     """
-    probe_milliseconds: int | None = setting(values.within(10, 1000), None)
+    probe_milliseconds: int = setting(values.within(10, 1000), PROBE_MILLISECONDS)
     """Interval in milliseconds at which Knative's activator probes a starting instance.
 
     On average, a cold start takes up to half of it longer. It has no effect with `knativeManaged: false`, or
     before Knative 1.21.
-
-    Default: Knative's setting, `200`.
     """
     inactive_revisions: int = setting(values.within(0, 1000), INACTIVE_REVISIONS)
     """Number of revisions without a route that Knative retains for each Knative Service in the cluster.

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final
 
 from components import naming
 from components.delivery_modes import AMQP, DELIVERIES, TRIGGERS
-from components.manifests.function import START_EVENT
 from components.manifests.schedule import PING
 from components.settings import values
 from components.settings.event_signature_keys import signature_key
@@ -20,7 +19,6 @@ EVENT_TYPES: Final = (
     "network.notifi.lambda.build.complete",
     "network.notifi.lambda.build.failed",
     "network.notifi.lambda.job.start",
-    START_EVENT,
     "network.notifi.lambda.parser.complete",
     "network.notifi.lambda.service.delete",
     "io.knative.lambda.command.build.start",
@@ -40,7 +38,7 @@ EVENT_TYPES: Final = (
     "io.knative.lambda.invoke.retry",
     PING,
 )
-"""Event types that the Triggers can deliver to the control plane."""
+"""Event types that are delivered to the control plane. `parser.start` goes only to its function."""
 
 RESPONSES: Final = tuple(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))
 """Additional event types when a scheduler or a backend waits for the results of functions."""
@@ -69,6 +67,7 @@ def group_by_trigger(
     """Return the control plane's event types by the name of the Trigger that delivers them.
 
     With outcome callbacks, responses need their own. An outage of the receiver would block all schedules.
+    Types share a Trigger through RabbitMQ's Bindings, which `local` lacks.
     """
     groups: dict[str, list[str]] = {}
     for event_type in event_types:
@@ -84,6 +83,11 @@ def group_by_trigger(
     return groups
 
 
+def default_delivery(environment: str) -> str:
+    """Return an environment's default mode. Only `amqp` is highly available, and can push back."""
+    return AMQP if environment in {"stg", "prd"} else TRIGGERS
+
+
 def _emits(value: str) -> tuple[str, ...]:
     """Parse the categories of events to publish; `none` is an empty list."""
     return () if value == "none" else values.choices(*EVENT_CATEGORIES)(value)
@@ -93,23 +97,13 @@ def _emits(value: str) -> tuple[str, ...]:
 class DeliverySettings(Group):
     """Delivery mode, and addresses that replace the platform's own Services."""
 
-    eventing_delivery: str = setting(values.choice(*DELIVERIES), TRIGGERS)
+    eventing_delivery: str = setting(
+        values.choice(*DELIVERIES), TRIGGERS, derived=lambda environment, _: default_delivery(environment)
+    )
     """How events are delivered.
 
     `triggers` uses Knative Eventing's Broker and Triggers. `amqp` uses the platform's own consumer, which
     reads directly from RabbitMQ.
-    """
-    parser_start_reply: bool = setting(values.flag, True, variable="PARSER_START_REPLY")
-    """Whether the control plane receives a copy of each `parser.start` event, counts it, and publishes
-    `parser.start.reply`.
-
-    Functions receive their events in either case. With `false`, each invocation needs fewer deliveries, and
-    is counted from its invocation record.
-    """
-    eventing_shared_triggers: bool = setting(values.flag, False, variable="SHARED_TRIGGERS")
-    """Whether the control plane has one Trigger for commands and build results, and one for invocations.
-
-    With `false`, each event type has its own Trigger and dispatcher pod.
     """
     eventing_switch: bool = setting(values.flag, False)
     """Whether both delivery modes run, so that a change of `eventingDelivery` loses no event.
@@ -148,14 +142,12 @@ class DeliverySettings(Group):
     scheduler_uri: str = setting(values.url, "", variable="SCHEDULER_URL")
     """URL of Notifi's scheduler, such as `http://notifi-scheduler.notifi.svc.cluster.local:5000`.
 
-    The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes. Without
-    `eventingSharedTriggers`, this key creates three more Triggers.
+    The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes.
     """
     outcome_callback_uri: str = setting(values.url, "", variable="OUTCOME_CALLBACK_URL")
     """URL that receives a signed callback with the outcome of every asynchronous invocation.
 
-    It requires `outcomeCallbackKey`. With Triggers, it creates one more, or three without
-    `eventingSharedTriggers`.
+    It requires `outcomeCallbackKey`. With Triggers, it creates one more.
     """
     outcome_callback_key: "pulumi.Output[str] | None" = setting(SECRET, None, lines=signature_key)
     """Key that signs the outcome callbacks: `whsec_` followed by 24 to 64 bytes in base64.
@@ -191,11 +183,6 @@ class DeliverySettings(Group):
         """Whether the Broker and the Triggers are deployed."""
         return not self.over_amqp or self.eventing_switch
 
-    @property
-    def event_types(self) -> tuple[str, ...]:
-        """The types in EVENT_TYPES that are delivered to the control plane."""
-        return tuple(name for name in EVENT_TYPES if name != START_EVENT or self.parser_start_reply)
-
     def problems(self, environment: str) -> list[str]:
         """Reject what the delivery mode cannot do, and what needs RabbitMQ in `local`, which has none."""
         if self.outcome_callback_uri and self.outcome_callback_key is None:
@@ -215,8 +202,4 @@ class DeliverySettings(Group):
             ]
         if self.eventing_switch and environment == "local":
             return ["eventingSwitch is true, but the local environment has only Triggers; set it to false"]
-        if self.eventing_shared_triggers and environment == "local":
-            return [
-                "eventingSharedTriggers is true, but the local environment has no RabbitMQ; set it to false"
-            ]
         return []

@@ -50,8 +50,7 @@ class Group:
 
 
 def _as_text(value: Any, default: Any) -> str:
-    is_default = value is default if isinstance(value, bool) else value == default and not default
-    return "" if value is None or is_default else str(format_variable(value))
+    return "" if value is None or (value == default and not default) else str(format_variable(value))
 
 
 def from_environment_name(name_in: Callable[[str], str]) -> Derived:

@@ -21,9 +21,6 @@ ARCHITECTURES: Final = ("amd64", "arm64")
 """Values of `kubernetes.io/arch`. Kaniko builds images for the architecture of its node."""
 
 
-SERVICE: Final = "service"
-FUNCTION: Final = "function"
-
 SHORTEN: Final = "shorten"
 KEEP: Final = "keep"
 
@@ -93,15 +90,11 @@ class FunctionSettings(Group):
 
     Default: any node.
     """
-    limits_millicores: int | None = setting(
-        values.within(500, 4000), None, variable="FUNCTION_LIMITS_MILLICORES"
-    )
+    limits_millicores: int = setting(values.within(500, 4000), 1000, variable="FUNCTION_LIMITS_MILLICORES")
     """CPU limit in millicores of functions that do not set their own. A higher limit shortens cold starts.
 
     Up to 1000, it also raises the limits of the platform's containers in Jobs, schedules, replay tests and
     builds. Requests do not change. The default of `quotaLimitsCores` is adjusted to match.
-
-    Default: `500`.
     """
     queue_proxy_requests_millicores: int | None = setting(
         _up_to_proxy_limit(QUEUE_PROXY.cpu_limits, "millicores"),
@@ -124,7 +117,7 @@ class FunctionSettings(Group):
     Default: `64`.
     """
     keep_warm_seconds: int = setting(
-        values.within(0, function_defaults.MAX_KEEP_WARM_SECONDS), 0, variable="FUNCTION_KEEP_WARM_SECONDS"
+        values.within(0, function_defaults.MAX_KEEP_WARM_SECONDS), 300, variable="FUNCTION_KEEP_WARM_SECONDS"
     )
     """Default of `spec.scaling.keepWarmSeconds` for web functions outside temporary stages.
 
@@ -136,12 +129,14 @@ class FunctionSettings(Group):
     With `false`, instances start about 0.3 seconds sooner. Their root file system is then writable, and
     `/tmp` is emptied when a container restarts.
     """
-    tmp_mib: int = setting(values.within(0, 1_000_000), 0, variable="FUNCTION_TMP_MIB")
+    tmp_mib: int = setting(
+        values.within(0, 1_000_000), function_defaults.TMP_MIB, variable="FUNCTION_TMP_MIB"
+    )
     """Size limit of the `/tmp` volume of an instance or a Job, in MiB. 0 means no limit.
 
     Kubernetes evicts a pod that exceeds it. A change applies to a function at its next deployment or restart.
     """
-    safe_to_evict: bool = setting(values.flag, False, variable="FUNCTION_SAFE_TO_EVICT")
+    safe_to_evict: bool = setting(values.flag, True, variable="FUNCTION_SAFE_TO_EVICT")
     """Whether the Cluster Autoscaler may remove a node with instances, which lose the files in `/tmp`.
 
     A change applies to a function at its next deployment or restart.
@@ -246,28 +241,10 @@ class FunctionSettings(Group):
 
     A trailing `*` matches any suffix. `*` alone matches every source that does not belong to a tenant.
     """
-    ownership_check: bool = setting(values.flag, False, variable="FUNCTION_OWNERSHIP_CHECK")
-    """Whether a deployment needs a confirmation, such as `--yes`, to replace another application's function.
-
-    If `false`, a deployment without a terminal gets a warning.
-    """
-    loop_detection: bool = setting(values.flag, False, variable="FUNCTION_LOOP_DETECTION")
-    """Whether a chain of events stops once the same function has run 8 times in it.
-
-    `spec.allowLoop` exempts a loop. If `false`, a chain stops only at a depth of 100 invocations.
-    """
-    durable_events: str = setting(
-        values.choice(SERVICE, FUNCTION), SERVICE, variable="FUNCTION_DURABLE_EVENTS"
-    )
-    """Where events for durable functions are delivered first: to the control plane (`service`) or to the
-    function.
-
-    Set it to `function` before you downgrade to 0.1.0.
-    """
-    own_secrets: bool = setting(values.flag, False, variable="FUNCTION_OWN_SECRETS")
+    own_secrets: bool = setting(values.flag, True, variable="FUNCTION_OWN_SECRETS")
     """Whether a function may reference only its own tenant's Secrets (`function-{tenant}-*`).
 
-    If `false`, it may reference any Secret named `function-*`.
+    If `false`, it may reference any Secret named `function-*`. That needs `tenantIsolation: false`.
     """
     connections: str = setting(
         values.checked(function_connections.parse), "", variable="FUNCTION_CONNECTIONS"
@@ -340,8 +317,6 @@ class FunctionSettings(Group):
     @property
     def cpu_limit(self) -> str:
         """The default CPU limit of functions, as a Kubernetes quantity in its canonical form."""
-        if self.limits_millicores is None:
-            return function_defaults.LIMITS[0]
         return str(canonical(f"{self.limits_millicores}m"))
 
     @property
@@ -354,7 +329,7 @@ class FunctionSettings(Group):
     @property
     def helper_millicores(self) -> int:
         """Minimum CPU limit of the platform's containers in Jobs, schedules, replay tests and builds."""
-        return min(self.limits_millicores or 0, _MAX_HELPER_MILLICORES)
+        return min(self.limits_millicores, _MAX_HELPER_MILLICORES)
 
     @property
     def needs_certificates(self) -> bool:

@@ -25,8 +25,10 @@ class InstallationSettings(Group):
     It applies to the operators, Knative, RabbitMQ, the in-cluster stores, Kaniko, the scanner and the default
     base images. Images that other keys name are used as written.
     """
-    wait_for_ready: bool = setting(values.flag, False)
+    wait_for_ready: bool = setting(values.flag, True)
     """Whether `up` waits until Knative, RabbitMQ, the Broker, its Triggers and the platform's pods are ready.
 
-    The control plane's image must exist by then. Set `serviceImageBuild` or `serviceImage`.
+    The control plane's image must exist by then.
+
+    Default: `true`, unless `serviceImageBuild` is `false` and `serviceImage` is not set.
     """

@@ -42,13 +42,15 @@ class OperatorSettings(Group):
     Type: folder or URL.
     Default: `https://github.com`.
     """
-    operators_requests_millicores: int | None = setting(values.within(10, 1000), None)
+    operators_requests_millicores: int | None = setting(
+        values.within(10, 1000), None, derived=lambda environment, _: 50 if environment == "dev" else None
+    )
     """Highest CPU request of each controller and webhook of Knative and of the stack's operators.
 
     Their releases request up to 300 millicores each, but they are idle in a small environment. The key does
     not affect Knative's activator and gateway, which carry requests.
 
-    Default: the requests of the releases.
+    Default: `50` in `dev`; otherwise the requests of the releases.
     """
     knative_version: str = setting(
         values.matching(r"1\.(0|[1-9]\d*)", f"a quoted minor version such as '{PINNED_VERSION}'"), ""

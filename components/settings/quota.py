@@ -51,15 +51,14 @@ class QuotaSettings(Group):
         row = CAPACITIES.get(environment)
         if row is None:
             return None
-        if functions.keep_warm_seconds or functions.limits_millicores:
-            warm_pods = row.functions if self.functions is None else self.functions
-            row = enlarge_capacity(
-                row,
-                pods=self.pods,
-                warm_pods=warm_pods if functions.keep_warm_seconds else 0,
-                millicores=functions.limits_millicores,
-                proxy=functions.queue_proxy,
-            )
+        warm_pods = row.functions if self.functions is None else self.functions
+        row = enlarge_capacity(
+            row,
+            pods=self.pods,
+            warm_pods=warm_pods if functions.keep_warm_seconds else 0,
+            millicores=functions.limits_millicores,
+            proxy=functions.queue_proxy,
+        )
         overrides = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
         return dataclasses.replace(row, helper_millicores=functions.helper_millicores, **overrides)
 

@@ -98,6 +98,8 @@ class RegistrySettings(Group):
     """In-cluster registry only. Minutes after which the image of a build is deleted if nothing uses it.
 
     0 keeps all images and cached layers. Other registries ignore the key.
+
+    Default: `1440`.
     """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """ECR only. KMS key that encrypts the repositories.

@@ -37,7 +37,7 @@ class ServiceSettings(Group):
 
     Default: the result of `serviceImageBuild`, or the tag `{env}-latest` in `registryServiceRepository`.
     """
-    image_build: bool = setting(values.flag, False)
+    image_build: bool = setting(values.flag, True)
     """Whether a Kaniko Job builds the control plane's image in the cluster, unless `serviceImage` is set.
 
     The Job builds the sources of this program, and runs again when they change. It uses the executor, package
@@ -59,7 +59,7 @@ class ServiceSettings(Group):
     If it exceeds `serviceReplicas`, a HorizontalPodAutoscaler is created, which requires metrics-server. Its
     targets are 70% of the CPU request (60% in `prd`) and 100% of the memory request.
     """
-    priority: int = setting(values.within(0, 1_000_000_000), 0)
+    priority: int = setting(values.within(0, 1_000_000_000), 1_000_000)
     """Pod priority of the control plane, the consumer, the dead-letter service and RabbitMQ.
 
     On a full cluster, they preempt pods with a lower priority, such as functions. With 0, the stack creates
@@ -89,18 +89,14 @@ class ServiceSettings(Group):
 
     `tenant=` restricts a token to one tenant. Creates the Secret `knative-lambda-api-tokens`.
 
-    Default: with `defaults`, the administrator's token in the stack output `api_token`; otherwise none, and
-    no client can use the API.
+    Default: the administrator's token in the stack output `api_token`.
     """
-    deploy_manages_tokens: bool = setting(values.flag, True, variable="DEPLOY_MANAGES_TOKENS")
-    """Whether the `deploy` permission includes `tokens`, the permission to create, list and revoke tokens."""
-    console: bool = setting(values.flag, False, variable="CONSOLE")
+    console: bool = setting(values.flag, True, variable="CONSOLE")
     """Whether the web console is enabled."""
     host: str = setting(values.public_domain, "")
     """Host name at which Knative's gateway publishes the API and the console, with TLS.
 
-    Every request there needs a credential, so it requires `serviceApiTokens`. The certificate comes from
-    `knativeIssuer`.
+    Every request there needs a credential. The certificate comes from `knativeIssuer`.
 
     Type: domain name.
     Default: none; the CLI connects through port forwarding.
@@ -111,7 +107,7 @@ class ServiceSettings(Group):
     Each line is `whsec_` followed by a key in base64, and optionally by `tenant=`. Creates the Secret
     `knative-lambda-signature-keys`.
 
-    Default: none; unsigned events are accepted.
+    Default: none; senders need a token, unless `tenantIsolation` is `false`.
     """
     attestation_key: "pulumi.Output[str] | None" = setting(SECRET, None)
     """Ed25519 private key in PEM format that signs build attestations.
@@ -196,15 +192,11 @@ class ServiceSettings(Group):
         ]
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject a host that would have no authentication or no certificate, or that a tenant could claim."""
+        """Reject a host that would have no certificate, or that a tenant could claim."""
         if not self.host:
             return []
         domain = settings.functions.domain
         checks = (
-            (
-                self.api_tokens is None and not settings.defaults,
-                "serviceApiTokens is not set; set it, or remove serviceHost",
-            ),
             (
                 settings.knative.managed and not settings.knative.issuer,
                 "knativeIssuer is not set; set it to a cert-manager ClusterIssuer for that host, or remove "

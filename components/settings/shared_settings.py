@@ -67,10 +67,6 @@ class SharedSettings(Protocol):
         """The kind of environment."""
 
     @property
-    def defaults(self) -> str:
-        """The release whose defaults apply, or an empty string."""
-
-    @property
     def installation(self) -> _Installation:
         """The installation settings."""
 

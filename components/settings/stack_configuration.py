@@ -40,13 +40,11 @@ from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
 from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.registry import ECR, REGISTRIES, RegistrySettings
-from components.settings.release_defaults import RELEASE_DEFAULTS, includes_release, select_defaults
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import AWS, StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
-from components.settings.tenants import TenantSettings
-from components.version import DEFAULTS_VARIABLE
+from components.settings.tenants import FAILOVER_SECONDS, TenantSettings
 from kn_common.variables import SETTING, Setting, to_variables
 
 
@@ -106,13 +104,6 @@ class PlatformSettings(Group):
 
     Default: required.
     """
-    defaults: str = setting(values.choice(*RELEASE_DEFAULTS), "", variable=DEFAULTS_VARIABLE)
-    """Release whose defaults the stack uses. Keys that are set take precedence.
-
-    Set it in every new stack. See [Defaults by release](#defaults-by-release).
-
-    Default: none; the defaults in these tables apply.
-    """
     namespace: str = setting(values.label, derived=lambda environment, _: naming.namespace(environment))
     """Namespace of the platform and its functions.
 
@@ -141,12 +132,12 @@ class PlatformSettings(Group):
     gates: GateSettings
     functions: FunctionSettings
     gitops: GitopsSettings
-    identity: IdentitySettings = dataclasses.field(default_factory=IdentitySettings)  # release 0.1.0 had none
-    installation: InstallationSettings = dataclasses.field(default_factory=InstallationSettings)
+    identity: IdentitySettings
+    installation: InstallationSettings
     knative: KnativeSettings
     neighbours: NeighbourSettings
     observability: ObservabilitySettings
-    operators: OperatorSettings = dataclasses.field(default_factory=OperatorSettings)
+    operators: OperatorSettings
     quota: QuotaSettings
     rabbitmq: RabbitmqSettings
     registry: RegistrySettings
@@ -154,8 +145,8 @@ class PlatformSettings(Group):
     scan: ScanSettings
     secrets: SecretsSettings
     storage: StorageSettings
-    stores: StoresSettings = dataclasses.field(default_factory=StoresSettings)
-    tenants: TenantSettings = dataclasses.field(default_factory=TenantSettings)
+    stores: StoresSettings
+    tenants: TenantSettings
     tls: TlsSettings
     explicit_keys: frozenset[str] = dataclasses.field(default=frozenset(), compare=False)
     """The keys that the configuration sets."""
@@ -193,18 +184,8 @@ class PlatformSettings(Group):
         if self.storage.provider == AWS:
             result |= to_variables(StorageSettings, expiry="")
         result |= to_variables(ControlPlaneVariables, storage_ownership=self.storage_ownership)
-        result |= to_variables(ControlPlaneVariables, source_fallback=self.has_source_fallback)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))
-
-    def has_defaults(self, release: str) -> bool:
-        """Return whether the stack has the defaults of this release, or of a later one."""
-        return includes_release(self.defaults, release)
-
-    @property
-    def has_source_fallback(self) -> bool:
-        """Whether an operator can build shared code for an isolated tenant."""
-        return bool(self.defaults) and self.tenants.isolation and not self.builds.source_place
 
     @property
     def priority_class(self) -> str:
@@ -252,9 +233,15 @@ class PlatformSettings(Group):
         ]
         if self.tenants.isolation and self.joined_mesh:
             errors.append(
-                f"tenantIsolation is true, but mesh is {self.mesh!r}; network policies cannot distinguish "
-                "ports inside a mesh, so functions could bypass the check of their events; remove one of "
-                "the two keys"
+                f"mesh is {self.mesh!r}, but tenants cannot be isolated inside a mesh, because network "
+                "policies cannot distinguish its ports; remove mesh or, if all tenants trust each other, set "
+                "tenantIsolation to false"
+            )
+        if self.capacity and not self.storage_ownership and "storageExpiry" not in self.explicit_keys:
+            errors.append(
+                f"storageExpiry is required, as the stack does not create {self.storage.context_bucket}; "
+                "set it to true if only this environment uses that bucket, and the control plane may delete "
+                f"its logs, runs and builds after {self.storage.context_days} days; otherwise set it to false"
             )
         if self.registry.provider == ECR and not self.aws.account_id:
             return errors  # The images are checked after the lookup of the cluster's account.
@@ -297,7 +284,7 @@ class PlatformSettings(Group):
         if self.aws.pod_identity is not None:
             return self.aws.pod_identity
         has_roles = self.access.service_role_arn or self.access.build_role_arn
-        return bool(self.defaults) and not (self.aws.knows_pods or self.aws.eks_cluster or has_roles)
+        return not (self.aws.knows_pods or self.aws.eks_cluster or has_roles)
 
     @property
     def storage_region(self) -> str:
@@ -338,8 +325,10 @@ class PlatformSettings(Group):
         """
         outputs = _parse_outputs(texts)
         problems = [
-            f"unknown key {key}{_suggestion(key)}; see docs/reference/stack-keys.md"
+            f"unknown key {key}{_suggestion(key)}; see docs/reference/stack-keys.md or, after an upgrade, "
+            "CHANGELOG.md"
             for key in sorted(texts.keys() - KEYS.keys())
+            if texts[key] != ""  # Pulumi.yaml gives each of its keys an empty default.
         ]
         problems += [
             f"{key} is stored in plain text; rotate the value and set it with `pulumi config set --secret "
@@ -352,8 +341,7 @@ class PlatformSettings(Group):
         explicit_keys = frozenset((*filter(texts.get, texts), *outputs))
         if not texts.get("environment"):  # the only key without a default
             problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
-        implied = select_defaults(texts | outputs) | derive_store_keys(texts)
-        implied |= EKS_DEFAULTS if texts.get("awsEksCluster") else {}
+        implied = derive_store_keys(texts) | (EKS_DEFAULTS if texts.get("awsEksCluster") else {})
         texts = {**texts, **{key: text for key, text in implied.items() if not texts.get(key)}}
         parsed, invalid_groups = _read(texts, outputs, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
@@ -362,14 +350,18 @@ class PlatformSettings(Group):
         for key in KEYS.values():
             if key.setting.derived and key.field not in explicit[key.group]:
                 parsed[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
+        _derive_across_groups(parsed, environment)
         top_level = parsed[""] | {"explicit_keys": explicit_keys}
         groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
         if not {"quota", "functions"} & invalid_groups:
             problems += groups["quota"].compare_requests(environment, groups["functions"])
         for name, group in groups.items():
             problems += [] if name in invalid_groups else group.problems(environment)
-        own_secrets = explicit["functions"].get("own_secrets")
-        problems += groups["tenants"].isolation_conflicts(groups["builds"].source_place, own_secrets)
+        if groups["tenants"].isolation and not groups["functions"].own_secrets:
+            problems.append(
+                "functionOwnSecrets is false, but isolated tenants cannot share Secrets; remove it or, if "
+                "all tenants trust each other, set tenantIsolation to false"
+            )
         missing = groups["aws"].without_account(groups["registry"].provider)
         problems += [] if not environment or {"aws", "registry"} & invalid_groups else missing
         if environment and not invalid_groups and not missing:
@@ -421,6 +413,16 @@ def _read(
     for name, value in outputs.items():
         parsed[KEYS[name].group][KEYS[name].field] = value
     return parsed, invalid_groups
+
+
+def _derive_across_groups(parsed: Mapping[str, dict[str, Any]], environment: str) -> None:
+    """Add the defaults that depend on another group's keys."""
+    if parsed["service"].get("image_build") is False and "image" not in parsed["service"]:
+        # The image is pushed after the update that creates its repository.
+        parsed["installation"].setdefault("wait_for_ready", False)
+    if environment != "local" and parsed["knative"].get("managed", KnativeSettings.managed):
+        # Knative rejects tolerations, unless the stack enables them.
+        parsed["tenants"].setdefault("failover_seconds", FAILOVER_SECONDS)
 
 
 def _secret_line_errors(secrets: Mapping[str, str]) -> Iterator[str]:

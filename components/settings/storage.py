@@ -92,7 +92,7 @@ class StorageSettings(Group):
     The buckets that the stack creates in AWS always have lifecycle rules instead. Setting the key to `true`
     also [claims an existing context bucket](../operations/retention.md#bucket-ownership).
 
-    Default: `true` for the in-cluster storage and in `local`; otherwise `false`.
+    Default: `true` for the in-cluster storage and in `local`; required for other S3-compatible storage.
     """
     version_days: int = setting(values.count, 30)
     """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently."""

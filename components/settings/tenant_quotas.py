@@ -44,6 +44,23 @@ _THROTTLING: Final = (Quota.BUILDS, Quota.JOBS, Quota.EVENTS_PER_SECOND)
 Limits = Mapping[Quota, int | None]
 """None means no limit."""
 
+DEFAULTS: Final[Limits] = {
+    Quota.FUNCTIONS: 40,
+    Quota.INSTANCES: 500,
+    Quota.CPU: 52_000,
+    Quota.MEMORY: 69_632,
+    Quota.STORAGE: 4096,
+    Quota.STAGES: 10,
+    Quota.SECRETS: 60,
+    Quota.TOKENS: 100,
+    Quota.EVENTS_PER_SECOND: 200,
+}
+"""Room for 15 functions in production and in staging, and for 10 in previews.
+
+Instances, CPU and memory fit 50 default functions and a Job, so that `functions` is the first limit that a
+tenant meets. Storage is 40% of the in-cluster volume. The other quotas have stack keys of their own.
+"""
+
 
 @functools.lru_cache(maxsize=8)
 def parse(text: str) -> Mapping[str, Limits]:
@@ -52,9 +69,9 @@ def parse(text: str) -> Mapping[str, Limits]:
 
 
 def resolve(text: str, tenant: str) -> Limits:
-    """Return the limits that the key sets for a tenant."""
+    """Return the limits of a tenant. Each one that the key does not name has its default."""
     table = parse(text)
-    return {**table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
+    return {**DEFAULTS, **table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
 
 
 def parse_limits(entry: Any) -> Limits:

@@ -1,14 +1,15 @@
 """Isolation, quotas and placement of the tenants of an environment."""
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Final
 
-from components import naming
 from components.manifests.placement import Placement
 from components.settings import tenant_placement, tenant_quotas, values
 from components.settings.fields import Group, setting
 from components.settings.tenant_placement import Workload
 from components.settings.tenant_tables import EVERY_TENANT
+
+FAILOVER_SECONDS: Final = 20
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -17,10 +18,11 @@ class TenantSettings(Group):
 
     PREFIX: ClassVar[str] = "tenant"
 
-    isolation: bool = setting(values.flag, False, variable="TENANT_ISOLATION")
+    isolation: bool = setting(values.flag, True, variable="TENANT_ISOLATION")
     """Whether a tenant's functions and builds are isolated from those of other tenants.
 
-    For an existing stack, `kn-lambda env doctor` lists what would stop working.
+    With `false`, all tenants trust each other: the code of any of them can read and change all functions.
+    Before you switch it on, `kn-lambda env doctor` lists what would stop working.
     """
     placement: str = setting(values.checked(tenant_placement.parse), "", variable="TENANT_PLACEMENT")
     """The `runtimeClassName`, `nodeSelector` and `tolerations` of functions, Jobs and builds, by tenant.
@@ -36,54 +38,41 @@ class TenantSettings(Group):
     """Seconds after which the instances of functions are replaced if their node is not ready.
 
     With 0, the cluster's default applies, which is usually 300. Other values need Knative's feature flag
-    `kubernetes.podspec-tolerations`, so `defaults` does not set this key if `knativeManaged` is `false`. A
-    change also applies to running functions.
+    `kubernetes.podspec-tolerations`. A change also applies to running functions.
+
+    Default: `20`, or `0` if `knativeManaged` is `false`.
     """
 
     quotas: str = setting(values.checked(tenant_quotas.parse), "", variable="TENANT_QUOTAS")
     """Limits by tenant: `functions`, `instances`, `publicInstances`, `builds`, `jobs`, `eventsPerSecond`,
     `secrets`, `tokens`, `cpuMillicores`, `memoryMib`, `storageMib` and `stages`.
 
-    An example is `{"*": {"functions": 20}, "acme": {"functions": 200}}`. `*` has the defaults, and `null`
-    means no limit.
+    An example is `{"*": {"functions": 20}, "acme": {"functions": 200}}`. `*` applies to all tenants, and
+    `null` means no limit. A limit that the key does not name keeps its default.
 
     Type: JSON object.
-    Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.
+    Default: see [Quotas](../operations/tenants.md).
     """
 
-    logs_mib: int = setting(values.within(0, 1_000_000_000), 0, variable="TENANT_LOGS_MIB")
+    logs_mib: int = setting(values.within(0, 1_000_000_000), 102_400, variable="TENANT_LOGS_MIB")
     """Storage for the logs and failed invocations of each tenant with its stages, in MiB. 0 means no limit.
 
-    Above the limit, log lines and failed invocations are only counted. `defaults` does not change the limit
-    of the in-cluster storage.
+    Above the limit, log lines and failed invocations are only counted.
 
-    Default: a quarter of `storesVolumeGib` with the in-cluster storage; otherwise no limit.
+    Default: a quarter of `storesVolumeGib` with the in-cluster storage; otherwise `102400`.
     """
 
     usage_days: int = setting(values.count, 400, variable="TENANT_USAGE_DAYS")
     """Days for which the hourly usage of tenants is kept. `kn-lambda tenants --since` reports it."""
 
     def quotas_of(self, tenant: str) -> tenant_quotas.Limits:
-        """Return the limits that `tenantQuotas` sets for a tenant."""
+        """Return the limits of a tenant, from `tenantQuotas` and its defaults."""
         return tenant_quotas.resolve(self.quotas, tenant)
 
     @property
     def quota_overrides(self) -> list[str]:
         """The tenants that have their own entry in `tenantQuotas`."""
         return [tenant for tenant in tenant_quotas.parse(self.quotas) if tenant != EVERY_TENANT]
-
-    def isolation_conflicts(self, source_place: str, own_secrets: bool | None) -> list[str]:
-        """Return the errors in the explicit values of keys that the isolation implies."""
-        conflicts = {
-            f"buildSourcePlace is {source_place!r}": source_place not in ("", naming.OWN),
-            "functionOwnSecrets is false": own_secrets is False,
-        }
-        return [
-            f"{conflict}, but tenantIsolation is true, which implies buildSourcePlace: own and "
-            f"functionOwnSecrets: true; remove {conflict.partition(' ')[0]}"
-            for conflict, applies in conflicts.items()
-            if self.isolation and applies
-        ]
 
     def placement_of(self, tenant: str, workload: Workload) -> Placement:
         """Return where a tenant's pods of one kind run."""

@@ -19,6 +19,6 @@ port=$(.venv/bin/python -c 'import socket; print(socket.create_server(("127.0.0.
 key=$(head -c 32 /dev/urandom | base64)
 export OUTCOME_URL="http://127.0.0.1:$port/outcomes" OUTCOME_KEY="whsec_$key" PYTHONPATH=.
 
-exec .venv/bin/kn-lambda run --config defaults=v0.5 \
+exec .venv/bin/kn-lambda run \
   --config outcomeCallbackUri="$OUTCOME_URL" --config outcomeCallbackKey="$OUTCOME_KEY" \
   -- "$@"

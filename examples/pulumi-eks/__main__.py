@@ -15,7 +15,6 @@ account = aws.get_caller_identity().account_id
 settings = PlatformSettings.parse(
     {
         "environment": "dev",
-        "defaults": "v0.5",
         "eventingDelivery": "amqp",  # Triggers are not highly available.
         "awsAccountId": account,
         "awsRegion": aws.config.region,

@@ -105,10 +105,6 @@ def _set_paused(args: Namespace, output: Output, method: str, verb: str) -> None
 def _set_suspended(args: Namespace, output: Output, *, suspended: bool) -> None:
     with connect_service(args) as service:
         (current,) = service.get("/tenants", third_party_id=args.tenant_id)["tenants"]
-        if current.get("state") == "deleted":  # Before `defaults: v0.5`, the request would create it again.
-            raise CommandError(
-                f"tenant {args.tenant_id} was deleted", Exit.UNKNOWN, f"tenant set {args.tenant_id}"
-            )
         _put(service, args, output, {"suspended": suspended})
     if not current["quotas"]["functions"]["used"]:
         output.warn(f"tenant {args.tenant_id} has no functions")

@@ -217,20 +217,10 @@ def _link_node(installed: Interpreter, work_dir: Path) -> Path:
 
 
 def _select_handler(code: Code, named: str, report: Callable[[str], None]) -> languages.DetectedHandler:
-    """Return the handler of a new function on a new stack, and warn if a deployment may choose another."""
-    by_name = handler_selection.select(code, None, named, by_definition=False).handler
-    try:
-        selection = handler_selection.select(code, None, named)
-    except languages.UnknownLanguage as error:
-        report(
-            f"warning: running {by_name.entry}, but a stack with `defaults: v0.5` rejects the code: {error}"
-        )
-        return by_name
+    """Return the handler of a new function, and report what else could have run."""
+    selection = handler_selection.select(code, None, named)
     for note in selection.notes:
         report(f"{note} (a deployed function keeps its entry point)")
-    if by_name != selection.handler:
-        other = "another function of " * (by_name.entry == selection.handler.entry) + by_name.entry
-        report(f"warning: a stack without `defaults: v0.5` runs {other}; set spec.runtime.handler")
     return selection.handler
 
 

@@ -8,7 +8,6 @@ from importlib.metadata import Distribution, distribution
 from pathlib import Path
 from typing import Final
 
-from components.operator_releases import NEW_RABBITMQ_IMAGE
 from kn_lambda import platform_code
 
 PROJECT_FILE: Final = "Pulumi.yaml"
@@ -17,14 +16,6 @@ DEFAULT_FOLDER: Final = "platform"
 STATE_FOLDER: Final = ".state"
 PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
-NEW_STACK_DEFAULTS: Final = (
-    ("defaults", "v0.5", "selects the settings of this release, such as tenant isolation"),
-    ("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the newest tested release"),
-)
-"""The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.
-
-The files in `stacks/` have them only as comments, because they also configure a checkout's existing stacks.
-"""
 
 _PIN: Final = re.compile(r"^(\w\S*==[^\\\n]*?) *\\?$", re.MULTILINE)
 """A pinned package with its environment marker, without the hashes on the following lines."""
@@ -38,10 +29,10 @@ def write_project(folder: Path) -> None:
     """Write a project that both `pulumi` and `kn-lambda env` can deploy."""
     ignore = shutil.ignore_patterns("Pulumi.local.yaml")
     shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=ignore, dirs_exist_ok=True)
-    keys = "|".join(key for key, _, _ in NEW_STACK_DEFAULTS)
+    # In a checkout, these files may also configure existing stacks, so the key is only a comment there.
     for stack in ("dev", "stg", "prd"):
         path = folder / "stacks" / f"Pulumi.{stack}.yaml"
-        path.write_text(re.sub(f"# (?=knative-lambda:({keys}):)", "", path.read_text()))
+        path.write_text(re.sub("# (?=knative-lambda:rabbitmqImage:)", "", path.read_text()))
     for name in (PROJECT_FILE, "__main__.py"):
         shutil.copy(platform_code.ROOT / name, folder)
     (folder / "requirements.txt").write_text(_render_requirements())

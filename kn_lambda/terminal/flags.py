@@ -688,7 +688,7 @@ def _scope_flags(command: str) -> tuple[Flag, ...]:
 
 FLAGS |= {name: (*FLAGS.get(name, ()), *_scope_flags(name)) for name in STAGE_COMMANDS if COMMANDS[name][1]}
 EXAMPLES = {
-    "run": ("run", "run --config defaults=v0.5 -- npm test"),
+    "run": ("run", "run -- npm test"),
     "init": ("init hello", "init shop --template http --language typescript"),
     "dev": ("dev hello --event @hello/event.json", "dev .", "dev hello --debug"),
     "deploy": (

@@ -6,7 +6,7 @@ from typing import Final
 from automation.events.model import Sender
 from automation.secrets.stored_tokens import StoredToken
 from components import stages
-from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, RIGHTS, TOKENS
+from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, RIGHTS
 from service.http.errors import AccessDenied
 
 _DEFAULT_PERMISSIONS: Final = RIGHTS[OPERATE]
@@ -26,8 +26,6 @@ class Holder:
     """The only tenant, or the only stages, that the holder may access. See `stages.includes`."""
     temporary_only: bool = False
     """Whether the holder may change only temporary stages."""
-    deploy_manages_tokens: bool = False
-    """Whether the deploy permission includes the tokens permission."""
     fingerprint: str = ""
     """Identifies the value of a token in the token file."""
     stored: StoredToken | None = None
@@ -42,10 +40,8 @@ class Holder:
 
     @property
     def granted(self) -> frozenset[str]:
-        """The permissions, with those that `deploy` includes although they are not listed."""
-        if DEPLOY not in self.rights:
-            return self.rights
-        return self.rights | ({DATA, TOKENS} if self.deploy_manages_tokens else {DATA})
+        """The permissions, with `data`, which `deploy` includes although it is not listed."""
+        return self.rights | {DATA} if DEPLOY in self.rights else self.rights
 
     @property
     def sees_data(self) -> bool:

@@ -23,17 +23,11 @@ UNNAMED: Final = "unnamed"
 _FINGERPRINT_BYTES: Final = 8
 
 
-def holder_of_line(line: TokenLine, deploy_manages_tokens: bool = False) -> Holder:
+def holder_of_line(line: TokenLine) -> Holder:
     """Return the holder of a token in the token file."""
     # The digest itself must not be stored, because it could create sessions.
     fingerprint = hmac.digest(digest_of(line.token), b"creator", "sha256")[:_FINGERPRINT_BYTES]
-    return Holder(
-        name=line.name,
-        rights=line.rights,
-        tenant=line.tenant,
-        deploy_manages_tokens=deploy_manages_tokens,
-        fingerprint=fingerprint.hex(),
-    )
+    return Holder(name=line.name, rights=line.rights, tenant=line.tenant, fingerprint=fingerprint.hex())
 
 
 class Creators:
@@ -43,13 +37,11 @@ class Creators:
         self,
         in_file: Sequence[Holder],
         stored: Mapping[str, StoredToken],
-        deploy_manages_tokens: bool = False,
         allows_user_tokens: bool = True,
     ) -> None:
         self._allows_user_tokens = allows_user_tokens
         self._in_file = in_file
         self._stored = stored
-        self._deploy_manages_tokens = deploy_manages_tokens
         self._resolved: dict[str, Holder | None] = {}
 
     def resolve(self, token: StoredToken) -> Holder | None:
@@ -79,7 +71,6 @@ class Creators:
             rights=frozenset(token.rights),
             tenant=token.tenant,
             temporary_only=token.temporary_only,
-            deploy_manages_tokens=self._deploy_manages_tokens and not token.user_names,
             stored=token,
         )
 

@@ -30,12 +30,10 @@ class Tokens:
         path: Path | None,
         stored: StoredTokens | None = None,
         *,
-        deploy_manages_tokens: bool = False,
         allows_user_tokens: bool = False,
     ) -> None:
         self._allows_user_tokens = allows_user_tokens
         self._stored = stored
-        self._deploy_manages_tokens = deploy_manages_tokens
         self._lines = None if path is None else SecretLines(path, self._parse_line)
 
     @property
@@ -86,7 +84,7 @@ class Tokens:
     def find_creators(self, stored: Mapping[str, StoredToken]) -> Creators:
         """Return the creators of stored tokens, as the file has them now. Raises AccessDenied."""
         in_file = [holder for _, holder in self.entries()]
-        return Creators(in_file, stored, self._deploy_manages_tokens, self._allows_user_tokens)
+        return Creators(in_file, stored, self._allows_user_tokens)
 
     def entries(self) -> tuple[tuple[bytes, Holder], ...]:
         """Return the digest of each token in the file with its holder. Raises AccessDenied."""
@@ -117,7 +115,7 @@ class Tokens:
         parsed = token(line)
         if parsed is None:
             return None
-        return digest_of(parsed.token), holder_of_line(parsed, self._deploy_manages_tokens)
+        return digest_of(parsed.token), holder_of_line(parsed)
 
 
 def is_bearer(authorization: str | None) -> bool:

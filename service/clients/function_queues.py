@@ -43,7 +43,6 @@ class HttpFunctionQueues:
         return DeadLetterReport(
             counts["functions"],
             counts.get("above_share", {}),
-            counts.get("discards", False),
             counts.get("ample_room", False),
             counts.get("lost_outcomes", {}),
         )

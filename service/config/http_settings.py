@@ -55,9 +55,7 @@ class HttpSettings(HttpVariables):
     environment: str = "dev"
     tls: TlsSettings | None = None
     """The HTTPS port and certificate. If None, only HTTP is served."""
-    deploy_manages_tokens: bool = True
-    """DEPLOY_MANAGES_TOKENS: whether the deploy permission includes the tokens permission."""
-    console: bool = False
+    console: bool = ServiceSettings.console
     """CONSOLE: whether the console is served."""
     identity: IdentitySettings | None = None
     """IDENTITY_*: the identity provider for console sign-in. If None, users sign in with a token."""

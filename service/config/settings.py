@@ -58,7 +58,7 @@ class AppSettings(HttpSettings):
     """URL of the dead-letter sink for rejected events from the Broker. Empty if there is none."""
     dead_letters_url: str = ""
     """The dead-letter service, to which `/api/dlq` is forwarded. Empty if there is none."""
-    allows_anonymous_events: bool = True
+    allows_anonymous_events: bool = False
     """Whether the event API accepts an event without a token on a path that needs no signature."""
 
 

@@ -57,7 +57,7 @@ SHARES_SECONDS: Final = 3.0
 def create_app(settings: Settings) -> Starlette:
     """Create the application. Its lifespan runs the replay schedule and closes the store."""
     letters, sessions, background_sessions = _create_stores(settings)
-    metrics, http, shares = Metrics(), settings.http, DeadLetterShares(settings.defaults)
+    metrics, http, shares = Metrics(), settings.http, DeadLetterShares()
     metrics.registry.register(LostOutcomesCollector(shares.lost_outcomes.read))
     health = Health(lambda: _check_readiness(letters))
     sink = DeadLetterSink(settings, letters, shares, metrics)
@@ -131,7 +131,7 @@ async def run_share_updates(
     counts: DeadLetterCounts, shares: DeadLetterShares, letters: DeadLetterStore
 ) -> None:
     """Keep the tenants' shares current here and in the consumers, until cancelled."""
-    while shares.is_enforced:
+    while True:
         try:
             await counts.read()
             await letters.announce_shares(shares.build_announcement())

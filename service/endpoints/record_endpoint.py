@@ -136,7 +136,7 @@ class RecordEndpoint:
         if self._meter:
             self._meter.count_invocations(sender.function, batch.invocations)
         metrics.count_dropped_records(runtime=batch.dropped, control_plane=dropped)
-        if batch.start_events and not self._settings.delivery.parser_start_reply:
+        if batch.start_events:
             metrics.count_start_events(batch.start_events)
 
     async def _identify(self, request: Request) -> _Sender:

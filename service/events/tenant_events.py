@@ -127,7 +127,7 @@ def _find_source_problems(event: BuildRequest, settings: AutomationSettings) -> 
                 f"source location {format_value(event.source_prefix)} is not allowed for a tenant's "
                 f"credential; allowed: {own_folder} and uploads for this function; move the code there"
             )
-    elif _reads_default_location(event) and settings.build.source_place != naming.OWN:
+    elif _reads_default_location(event) and not settings.confines_code:
         yield (
             "the event names no source location, and all tenants share the default location; send "
             f"s3_prefix: {own_folder}, or use `kn-lambda deploy`"

@@ -160,7 +160,6 @@ class EnvironmentStatus:
                 failing_tasks=list(map(vars, self._task_failures.current())),
                 volume_shortage=self._volume.describe_shortage(),
                 tenant_isolation=isolation,
-                requires_isolation=self._settings.has_defaults("v0.5"),
                 dead_letters=dead_letters,
                 dead_letter_report=report,
                 lost_outcomes=self._lost_outcomes.read(),

@@ -111,7 +111,7 @@ def authorize_event(event: Event, sender: Sender | None, *, again: bool = False)
 class EventAuthenticator:
     """Checks tokens and signatures of messages."""
 
-    def __init__(self, tokens: Tokens, signatures: Signatures, *, allows_anonymous: bool = True) -> None:
+    def __init__(self, tokens: Tokens, signatures: Signatures, *, allows_anonymous: bool = False) -> None:
         self._allows_anonymous = allows_anonymous
         self._tokens = tokens
         self._signatures = signatures

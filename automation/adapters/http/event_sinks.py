@@ -186,7 +186,6 @@ def create_outbox(settings: AutomationSettings) -> Outbox:
         kinds=settings.outbox_kinds,
         environment=settings.environment,
         url_of=settings.url_of,
-        awaits_readiness=settings.has_defaults("v0.5"),
     )
     return Outbox(config, create_sinks(settings))
 
