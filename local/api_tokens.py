@@ -1,19 +1,16 @@
 """The local platform's tokens for the control plane API, the console and the Kubernetes API."""
 
 import json
-import secrets
 from pathlib import Path
 
 from kn_lambda.config.local_platforms import LOCAL, TOKENS
-from local.emulator.addresses import Addresses
+from local.emulator.addresses import Addresses, provide_secret
 
 
 def tokens_file(addresses: Addresses, user: str = LOCAL) -> Path:
     """Return the file with a user's API token. The first call creates it."""
     path = Path(addresses.data) / TOKENS[user]
-    if not path.exists():
-        path.touch(mode=0o600)
-        path.write_text(f"{secrets.token_urlsafe(24)}\n")
+    provide_secret(path)
     return path
 
 

@@ -163,7 +163,7 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
 
 async def _welcome(session: Session, addresses: Addresses, console: Console) -> None:
     """Print the addresses and next steps, and deploy new and changed examples."""
-    _print_addresses(addresses, console, is_isolated=session.configuration.settings.tenants.isolation)
+    _print_addresses(addresses, console)
     try:
         async with Client(addresses, session.token) as client:
             await EventRecorder.remove_stale_triggers(client)
@@ -294,15 +294,14 @@ def _report(deployments: Sequence[Deployment], console: Console) -> None:
             console.print(literal_text(f"{deployment.example.parser_id} returned {result}"), soft_wrap=True)
 
 
-def _print_addresses(addresses: Addresses, console: Console, *, is_isolated: bool) -> None:
+def _print_addresses(addresses: Addresses, console: Console) -> None:
     console.print(
         "\n[bold]The local platform is running.[/bold] Its addresses are reachable only from this machine:",
         highlight=False,
     )
     for name, value in start_message.labeled_addresses(addresses).items():
         console.print(literal_text(f"  {name:<20} {value}"), soft_wrap=True)
-    if is_isolated:
-        console.print(literal_text(f"\n{start_message.ISOLATION_NOTICE}", "yellow"))
+    console.print(literal_text(f"\n{start_message.TRUST_NOTICE}", "yellow"))
     console.print(
         f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH_COMMAND}` starts without "
         f"them."

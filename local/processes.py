@@ -32,7 +32,13 @@ from local.api_tokens import admin_token, tokens_file
 from local.emulator.addresses import OBJECTS, Addresses
 from local.emulator.log_files import shorten
 from local.emulator.ports import Ports
-from local.settings import dead_letter_environment, declare_ownership, service_environment, write_outcome_key
+from local.settings import (
+    dead_letter_environment,
+    declare_ownership,
+    require_broker_key,
+    service_environment,
+    write_outcome_key,
+)
 
 ROOT = Path(__file__).resolve().parent.parent
 PLATFORM = "platform"
@@ -222,7 +228,9 @@ class Session:
         variables = service_environment(self.addresses, port, self.configuration.settings)
         variables |= write_outcome_key(self.addresses, self.configuration.outcome_key)
         variables |= {**self.service_environment, **(settings or {})}
-        variables |= declare_ownership(self.addresses, variables)
+        variables |= declare_ownership(self.addresses, variables) | require_broker_key(
+            self.addresses, variables
+        )
         await self._spawn(name, [self.service_module], variables)
         await self._wait_until_ready(name, f"http://127.0.0.1:{port}")
 

@@ -35,6 +35,7 @@ from local.emulator.addresses import (
     SECRET_KEY,
     SOURCE_BUCKET,
     Addresses,
+    provide_broker_key,
 )
 
 
@@ -87,6 +88,13 @@ def declare_ownership(addresses: Addresses, variables: Mapping[str, str]) -> dic
     """Return the variable that lets a control plane delete by prefix, if its storage is the emulator's."""
     is_emulated = to_variables(StorageSettings, endpoint=addresses.storage).items() <= variables.items()
     return to_variables(ControlPlaneVariables, storage_ownership=CREATED) if is_emulated else {}
+
+
+def require_broker_key(addresses: Addresses, variables: Mapping[str, str]) -> dict[str, str]:
+    """Return the variable that closes the Broker's routes to others, if the Broker is the emulator's."""
+    is_emulated = to_variables(DeliverySettings, broker_uri=addresses.broker).items() <= variables.items()
+    key = provide_broker_key(Path(addresses.data))
+    return to_variables(ControlPlaneVariables, broker_key=key) if is_emulated else {}
 
 
 def write_outcome_key(addresses: Addresses, key: str) -> dict[str, str]:

@@ -19,10 +19,9 @@ GATED_EXAMPLE: Final = "four-eyes"
 """The example whose changes require approval. Users deploy it themselves to see the gate."""
 FRESH_COMMAND: Final = "make run FRESH=1" if IS_CHECKOUT else "kn-lambda run --fresh"
 """The command that starts an empty platform."""
-ISOLATION_NOTICE: Final = (
-    "tenantIsolation is on: events and responses of functions are checked, and secrets and code are the "
-    "tenant's own. Functions and builds are processes of your user, so nothing stops their code from reading "
-    "this platform's files, connecting to the Broker, or publishing under another function's name."
+TRUST_NOTICE: Final = (
+    "Functions and builds are processes of your user, and can read your files and this platform's. Run only "
+    "code that you trust."
 )
 _SAMPLE_FOLDER: Final = "mine"
 """The folder that README.md and the next steps tell users to create."""

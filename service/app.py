@@ -164,7 +164,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         automation.held_events.dead_letters = clients.add(sink)
     read_rate = FairRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
-        tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events
+        tokens,
+        Signatures(settings.signatures, time.time),
+        allows_anonymous=settings.allows_anonymous_events,
+        broker_key=settings.broker_key,
     )
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None

@@ -88,6 +88,8 @@ class ControlPlaneVariables:
     """
     secret_access_key: str = setting(SECRET, "", variable="STORAGE_SECRET_ACCESS_KEY")
     """The secret for `access_key_id`."""
+    broker_key: str = setting(SECRET, "", variable="BROKER_KEY")
+    """What the Broker sends in the header `Broker-Key`, where no network policy restricts its routes."""
     uses_iam: bool | None = setting(FLAG, None, variable="STORAGE_USE_IAM")
     """Whether the storage keys are meant to be unset. None skips this check."""
     source_bucket: str = setting(BUCKET, "", variable="S3_SOURCE_BUCKET")

@@ -3,6 +3,7 @@
 import dataclasses
 import json
 import os
+import secrets
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -36,6 +37,19 @@ OBJECTS = "objects.jsonl"
 """File in the data folder with the objects of the API server."""
 
 
+def provide_secret(path: Path) -> str:
+    """Return the secret in a file that only this user can read. The first call creates it."""
+    if not path.exists():
+        path.touch(mode=0o600)
+        path.write_text(f"{secrets.token_urlsafe(24)}\n")
+    return path.read_text().strip()
+
+
+def provide_broker_key(data: Path) -> str:
+    """Return the secret that takes the place of a cluster's network policies around the Broker."""
+    return provide_secret(data / "broker-key")
+
+
 @dataclass(frozen=True, kw_only=True)
 class Addresses:
     """Base URLs without a trailing slash, and files of a running platform."""
@@ -45,7 +59,7 @@ class Addresses:
     storage: str
     """S3 endpoint."""
     eventing: str
-    """Broker ingress; events go to `/{namespace}/{broker}` below it."""
+    """Broker ingress, with its key as the path; events go to `/{namespace}/{broker}` below it."""
     gateway: str
     """Gateway for Knative Services, which it selects by the Host header."""
     service: str
@@ -74,6 +88,7 @@ class Addresses:
         """Write a file into the data folder, atomically."""
         target = Path(self.data) / name
         temporary = target.with_suffix(".tmp")
+        temporary.touch(mode=0o600)  # The Broker's address contains its key.
         temporary.write_text(json.dumps(dataclasses.asdict(self), indent=1))
         temporary.replace(target)
 

@@ -6,7 +6,7 @@ together. An empty variable counts as unset, and unknown variables are ignored. 
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from automation.events.configuration import AT_ONCE, FailureLimit, RolloutPolicy
@@ -60,6 +60,8 @@ class AppSettings(HttpSettings):
     """The dead-letter service, to which `/api/dlq` is forwarded. Empty if there is none."""
     allows_anonymous_events: bool = False
     """Whether the event API accepts an event without a token on a path that needs no signature."""
+    broker_key: str = field(default="", repr=False)
+    """If set, only a request with this key counts as the Broker's."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,6 +105,7 @@ def read(environ: Mapping[str, str]) -> Settings:
         refused_events_url=automation.refused_events_url,
         dead_letters_url=automation.dead_letters_url,
         allows_anonymous_events=not automation.tenants.isolation,
+        broker_key=automation.broker_key,
         **vars(http),
     )
     is_traced = tracing.endpoint and not tracing.is_disabled

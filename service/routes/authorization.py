@@ -6,6 +6,7 @@ module: the event routes, the REST API, the console, the dead-letter service and
 """
 
 import contextlib
+import hmac
 import time
 from dataclasses import replace
 from functools import partial
@@ -29,6 +30,7 @@ from automation.events.model import (
     Notice,
     Sender,
 )
+from components.event_paths import BROKER_KEY_HEADER
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
 from service.auth.event_signatures import Signatures
 from service.auth.sessions import COOKIE, SCHEME, Sessions, require_same_origin
@@ -111,7 +113,10 @@ def authorize_event(event: Event, sender: Sender | None, *, again: bool = False)
 class EventAuthenticator:
     """Checks tokens and signatures of messages."""
 
-    def __init__(self, tokens: Tokens, signatures: Signatures, *, allows_anonymous: bool = False) -> None:
+    def __init__(
+        self, tokens: Tokens, signatures: Signatures, *, allows_anonymous: bool = False, broker_key: str = ""
+    ) -> None:
+        self._broker_key = broker_key.encode()
         self._allows_anonymous = allows_anonymous
         self._tokens = tokens
         self._signatures = signatures
@@ -141,9 +146,8 @@ class EventAuthenticator:
                 if holder is None:
                     raise
             else:
-                is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY
                 allows_anonymous = self._allows_anonymous and Port.API not in request.scope["ports"]
-                if context.message_id or is_from_broker or allows_anonymous:
+                if context.message_id or allows_anonymous or self._is_from_broker(request):
                     return
             if holder is None:
                 reason = (
@@ -158,6 +162,12 @@ class EventAuthenticator:
         if permission or not holder.rights & _REPLAY_PERMISSIONS:
             holder.require(permission or DEPLOY)
         context.set_sender(holder.sender, holder.tenant)
+
+    def _is_from_broker(self, request: Request) -> bool:
+        return request.scope["route_policy"].requirement == BROKER_ONLY and (
+            not self._broker_key
+            or hmac.compare_digest(request.headers.get(BROKER_KEY_HEADER, "").encode(), self._broker_key)
+        )
 
     def _authenticate_token(self, authorization: str | None) -> Holder | None:
         """Return the holder of the request's token, or None if there is no token or no token file."""

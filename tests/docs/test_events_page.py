@@ -225,8 +225,9 @@ def test_parser_start_example_matches_trigger():
 def test_addresses_match_make_run():
     (block,) = [text for text in blocks(EVENTS, "sh") if text.startswith("SERVICE=")]
     documented = dict(line.split("=", 1) for line in block.splitlines())
+    key = "$(cat .local/run/broker-key)"
     local = Addresses(
-        api="", storage="", eventing=f"http://127.0.0.1:{FIXED_PORTS.eventing}", gateway="", data="",
+        api="", storage="", eventing=f"http://127.0.0.1:{FIXED_PORTS.eventing}/{key}", gateway="", data="",
         service=f"http://127.0.0.1:{FIXED_PORTS.service}",
     )  # fmt: skip
 

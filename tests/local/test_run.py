@@ -95,7 +95,7 @@ async def test_later_examples_wait_for_other_builds(folder, polls):
 async def client(world, here):  # noqa: F811
     world.broker(BROKER)
     await (api := ApiServer(world.store, Tokens())).start()
-    addresses = replace(here, api=api.url, eventing=world.eventing.url)
+    addresses = replace(here, api=api.url, eventing=world.eventing.ingress_url)
     async with Client(addresses, api.tokens.admin_token) as platform_client:
         yield platform_client
     await api.stop()

@@ -23,7 +23,7 @@ class Eventing(HttpServer):
     Accepted events are kept in `data_dir` until they are delivered. After a restart, they are delivered once
     their Trigger exists again. `max_body_bytes` limits events and replies. On `stop`, running deliveries have
     `grace_seconds` to finish. Unfinished deliveries are retried after the next start, so a subscriber may
-    receive an event twice.
+    receive an event twice. Any process of this machine can reach the port, so every path starts with `key`.
     """
 
     def __init__(
@@ -32,26 +32,33 @@ class Eventing(HttpServer):
         *,
         port: int = 0,
         data_dir: Path,
+        key: str,
         max_body_bytes: int = MAX_MESSAGE_BYTES,
         grace_seconds: float = _GRACE_SECONDS,
         clock: Clock | None = None,
     ) -> None:
         self._grace = grace_seconds
+        self._key = key
         dead_letters = DeadLetters(data_dir / "dead-letters")
-        self._sender = Sender(max_reply_bytes=max_body_bytes, ingress_port=lambda: self.port)
+        self._sender = Sender(max_reply_bytes=max_body_bytes, ingress_url=lambda: self.ingress_url, key=key)
         self._schedules = Schedules(self._sender, clock or Clock())
         delivery = Delivery(self._sender, dead_letters.add)
         self._controller = EventingController(
             store,
-            url_of=lambda broker_key: f"{self.url}/{broker_key[0]}/{broker_key[1]}",
+            url_of=lambda broker_key: f"{self.ingress_url}/{broker_key[0]}/{broker_key[1]}",
             open_queues=lambda broker_key: BrokerQueues(
                 data_dir / "journal" / broker_key[0] / f"{broker_key[1]}.jsonl", delivery
             ),
             schedule=self._schedules.set,
         )
         super().__init__(
-            Ingress(self._controller.brokers, dead_letters, max_body_bytes).handle, port, **HEADER_LIMITS
+            Ingress(self._controller.brokers, dead_letters, max_body_bytes, key).handle, port, **HEADER_LIMITS
         )
+
+    @property
+    def ingress_url(self) -> str:
+        """The URL below which the ingress serves its routes."""
+        return f"{self.url}/{self._key}"
 
     async def start(self) -> None:
         """Listen, then start the Brokers and Triggers."""

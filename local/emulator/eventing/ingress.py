@@ -1,4 +1,4 @@
-"""The HTTP side of the brokers: events in, dead letters in and out.
+"""The HTTP side of the brokers: events in, dead letters in and out. All paths are below /{key}.
 
 POST /{namespace}/{broker}   an event, or a batch of them, for a broker; 202 when it is accepted
 POST /dead-letters           an event for the built-in dead letter store
@@ -11,6 +11,7 @@ GET    /{namespace}/{broker}/backlogs             the size and age of each Trigg
 DELETE /{namespace}/{broker}/backlogs/{trigger}   purges one
 """
 
+import hmac
 import logging
 import re
 from collections.abc import Mapping
@@ -32,8 +33,13 @@ class Ingress:
     """Handles ingress requests. `brokers` is read again for each request."""
 
     def __init__(
-        self, brokers: Mapping[tuple[str, str], BrokerQueues], dead_letters: DeadLetters, max_body_bytes: int
+        self,
+        brokers: Mapping[tuple[str, str], BrokerQueues],
+        dead_letters: DeadLetters,
+        max_body_bytes: int,
+        key: str,
     ) -> None:
+        self._key = key.encode()
         self._brokers = brokers
         self._dead_letters = dead_letters
         self._max_body_bytes = max_body_bytes
@@ -49,7 +55,12 @@ class Ingress:
             return web.Response(status=503, text=f"the event could not be stored: {error.strerror}\n")
 
     async def _route(self, request: web.BaseRequest) -> web.Response:
-        path = request.path.rstrip("/")
+        key, separator, rest = request.path.strip("/").partition("/")
+        if not hmac.compare_digest(key.encode(errors="replace"), self._key):
+            return _reject(
+                request, 401, "the path lacks the Broker's key; use the URL that `run` has printed"
+            )
+        path = separator + rest
         is_dead_letter = path == "/dead-letters"
         if is_dead_letter and request.method == "GET":
             return web.json_response(self._dead_letters.documents())
@@ -96,5 +107,5 @@ class Ingress:
 
 
 def _reject(request: web.BaseRequest, status: int, text: str, **headers: str) -> web.Response:
-    _log.info("event rejected: %s %s", request.path, text)
+    _log.info("event rejected: %s", text)
     return web.Response(status=status, text=f"{text}\n", headers=headers)

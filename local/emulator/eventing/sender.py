@@ -9,11 +9,15 @@ import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
 
+from components.event_paths import BROKER_KEY_HEADER
 from local.emulator.addresses import INGRESS_HOST
 from local.emulator.eventing.messages import Message
 from local.emulator.eventing.retries import Response
 from local.emulator.http_server import HEADER_LIMITS, read_at_most
 
+_INGRESS = f"http://{INGRESS_HOST}/"
+_CONTROL_PLANE = "http://127.0.0.1:"
+"""Functions have host names instead, and must not get the key."""
 _IDLE_SECONDS = 60.0
 _CHUNKED_MIN_BYTES = 1 << 18
 
@@ -21,11 +25,12 @@ _CHUNKED_MIN_BYTES = 1 << 18
 class Sender:
     """Posts events in binary mode. All brokers share one instance. Call `close` at the end."""
 
-    def __init__(self, *, max_reply_bytes: int, ingress_port: Callable[[], int]) -> None:
+    def __init__(self, *, max_reply_bytes: int, ingress_url: Callable[[], str], key: str) -> None:
         self._max_reply_bytes = max_reply_bytes
-        resolver = _LocalhostResolver(ingress_port)
+        self._ingress_url = ingress_url
+        self._key = key
         connector = aiohttp.TCPConnector(
-            limit=0, resolver=resolver, ttl_dns_cache=300, keepalive_timeout=_IDLE_SECONDS
+            limit=0, resolver=_LocalhostResolver(), ttl_dns_cache=300, keepalive_timeout=_IDLE_SECONDS
         )
         self._session = aiohttp.ClientSession(
             connector=connector,
@@ -42,11 +47,14 @@ class Sender:
         Never raises for errors of the receiver.
         """
         request = message.to_http()
+        headers = {**message.headers, **request.headers, "Prefer": "reply"}
+        if url.startswith(_INGRESS):
+            url = self._ingress_url() + url.removeprefix(_INGRESS.rstrip("/"))
+        elif url.startswith(_CONTROL_PLANE):
+            headers[BROKER_KEY_HEADER] = self._key
         try:
             async with asyncio.timeout(timeout_seconds):
-                return await self._post(
-                    url, {**message.headers, **request.headers, "Prefer": "reply"}, request.body
-                )
+                return await self._post(url, headers, request.body)
         except TimeoutError:
             return Response(-1, {}, f"no response within {timeout_seconds:g} s".encode())
         except (aiohttp.ClientError, OSError, ValueError) as error:
@@ -73,8 +81,7 @@ class Sender:
 class _LocalhostResolver(AbstractResolver):
     """Resolves names that end in .localhost to this machine (RFC 6761), without the system's resolver."""
 
-    def __init__(self, ingress_port: Callable[[], int]) -> None:
-        self._ingress_port = ingress_port
+    def __init__(self) -> None:
         self._fallback = ThreadedResolver()
 
     async def resolve(
@@ -86,7 +93,7 @@ class _LocalhostResolver(AbstractResolver):
             ResolveResult(
                 hostname=host,
                 host="127.0.0.1",
-                port=self._ingress_port() if host == INGRESS_HOST else port,
+                port=port,
                 family=socket.AF_INET,
                 proto=socket.IPPROTO_TCP,
                 flags=socket.AI_NUMERICHOST,

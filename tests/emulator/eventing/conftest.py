@@ -56,7 +56,7 @@ class EventingHarness:
         self.store = Store()
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
         options = {"grace_seconds": 0.2, "max_body_bytes": 1 << 18} | options
-        self.eventing = Eventing(self.store, data_dir=self.data, **options)
+        self.eventing = Eventing(self.store, data_dir=self.data, key="key", **options)
 
     async def restart(self, **options):
         """Restart on the same data, with a store that has only the Broker `default`."""
@@ -117,7 +117,7 @@ class EventingHarness:
 
     async def send(self, path, headers=None, body=None, method="POST"):
         async with self.client.request(
-            method, self.eventing.url + path, data=body, headers=headers
+            method, self.eventing.ingress_url + path, data=body, headers=headers
         ) as response:
             return response.status, await response.text()
 

@@ -207,7 +207,7 @@ async def test_dead_letter_service_works_on_broker_folder(world):
     subscriber = await world.subscribe("t", [500, 202], broker=BROKER, delivery={"retry": 0})
     await world.post(broker=BROKER)
     await world.wait_for_dead_letters()
-    urls = dict.fromkeys(["api", "storage", "service", "eventing", "gateway"], world.eventing.url)
+    urls = dict.fromkeys(["api", "storage", "service", "eventing", "gateway"], world.eventing.ingress_url)
     addresses = Addresses(**urls, dead_letter_api="http://127.0.0.1:0", data=str(world.data.parent))
     variables = dead_letter_environment(addresses) | {"LOG_LEVEL": "info", "DRAIN_DELAY_SECONDS": "0"}
     program = await asyncio.to_thread(Sink, variables)

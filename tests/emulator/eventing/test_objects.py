@@ -25,7 +25,7 @@ async def test_brokers_and_triggers_report_addresses(world):
     status = await world.trigger(CORE_SERVICE | {"uri": "/a"}, delivery=delivery)
     broker = await world.ready("default", kind=BROKER)
 
-    assert broker["address"]["url"] == f"{world.eventing.url}/{NS}/default"
+    assert broker["address"]["url"] == f"{world.eventing.ingress_url}/{NS}/default"
     assert broker["observedGeneration"] == 1
     assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
     assert status["deadLetterSinkUri"] == "http://sink/"
