@@ -28,6 +28,11 @@ def with_meta(event, **attributes):
     return replace(event, meta=replace(event.meta, **attributes))
 
 
+def verified(result):
+    """Return a build's result as it arrives with its monitor's credential."""
+    return with_meta(result, is_verified_result=True)
+
+
 def dry(event):
     return with_meta(event, dry_run=True)
 
