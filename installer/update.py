@@ -12,7 +12,6 @@ from engine.cli.display.rows import Board
 from engine.cli.display.views import View
 from engine.cli.exit_codes import CliError, Declined, Exit
 from engine.cli.session import Session
-from installer.delivery_change import check_delivery_change
 from installer.pod_watcher import PodWatcher
 from installer.preflight import check_cluster
 from installer.progress import PartsView
@@ -25,8 +24,6 @@ def update_stack(session: Session, args: argparse.Namespace, cluster: Cluster) -
     resources = session.stacks.export(session.stack)["deployment"].get("resources") or []
     if not any(resource["type"].startswith("kubernetes:") for resource in resources):
         check_cluster(session, args, cluster)
-    keys = (f"{session.project.name}:{key}" for key in ("eventingDelivery", "eventingSwitch"))
-    check_delivery_change(resources, *(str(session.file.config.get(key, "")) for key in keys))
     steps = [] if f"{session.project.name}:knativeVersion" in session.file.config else _list_steps(resources)
     if len(steps) > 1:
         session.terminal.echo(

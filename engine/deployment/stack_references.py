@@ -1,10 +1,10 @@
 """The built-in `pulumi` provider: stack references, stashes and functions that read state."""
 
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
-from engine.errors import EngineError
+from engine.errors import EngineError, StackNotFound
 from engine.provider import (
     CheckFailure,
     CheckResult,
@@ -154,15 +154,23 @@ class Builtin:
     def _stack_resources(self, args: Properties, key: str) -> Properties:
         name = _require_string(args, key)
         try:
-            snapshot = self._reader.snapshot(parse_stack_reference(name, self._stack.project))
+            resources = self._read_resources(parse_stack_reference(name, self._stack.project))
         except EngineError as error:
             raise ProviderError(f"cannot read stack {name!r}: {error}") from error
         outputs = {
             state.urn: {"type": state.type, "outputs": state.outputs}
-            for state in snapshot.resources
+            for state in resources
             if not state.delete
         }
         return {"name": name, "outputs": outputs}
+
+    def _read_resources(self, stack: StackRef) -> Sequence[ResourceState]:
+        try:
+            return self._reader.snapshot(stack).resources
+        except StackNotFound:
+            if stack != self._stack:
+                raise
+            return ()  # The first update creates the stack.
 
 
 def _require_string(args: Properties, key: str) -> str:

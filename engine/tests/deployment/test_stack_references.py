@@ -216,3 +216,15 @@ def test_functions_read_other_stacks(engine: Engine, stack: StackRef, world: Wor
         "outputs": {"region": "north"},
         "group": {"type": "fake:index:Group", "outputs": {"size": 1}},
     }
+
+
+def test_new_stack_reads_its_own_resources(engine: Engine, stack: StackRef) -> None:
+    seen = []
+
+    def program() -> None:
+        arguments = {"stackName": stack.full_name}
+        seen.append(pulumi.runtime.invoke("pulumi:pulumi:readStackResourceOutputs", arguments).value)
+
+    engine.preview(stack, program)
+
+    assert seen == [{"name": stack.full_name, "outputs": {}}]
