@@ -108,8 +108,8 @@ def _check_broker(settings: PlatformSettings, recorded: _Recorded) -> Iterator[s
     if names & set(map(naming.event_trigger_name, component_args.event_types(settings))):
         yield (
             "the stack has one Trigger for each event type, and the update would delete them with their "
-            "queued events; with 0.6.0, wait until the Broker's queues are empty, set eventingSharedTriggers "
-            "and waitForReady to true, and update the stack; see CHANGELOG.md"
+            "queued events; with 0.6.0, wait until the Broker's queues are empty, and run `up` with "
+            "eventingSharedTriggers and waitForReady true; see CHANGELOG.md"
         )
     if _RESPONSES_TRIGGER in names and delivery.scheduler_uri and not delivery.outcome_callback_uri:
         yield (

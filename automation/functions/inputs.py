@@ -160,15 +160,13 @@ class TombstoneExpired:
 
 @dataclass(frozen=True, kw_only=True)
 class BlockedRoute:
-    """A Route that Knative does not update, because it names an older revision that has failed."""
+    """A Route that Knative does not update, because it names an older revision that has failed or is gone."""
 
     failed_revision: str
     ready_revision: str
     """Name of the newest revision, which is ready."""
     percent: int
     """Traffic percentage of the newest revision."""
-    is_missing: bool = False
-    """Whether the older revision was deleted, which says nothing about its code."""
 
 
 @dataclass(frozen=True, kw_only=True)

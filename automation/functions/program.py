@@ -372,7 +372,7 @@ def _needs_outcome_relay(deployment: Deployment, settings: AutomationSettings) -
 
 
 def _list_retained(state: FunctionState) -> tuple[tuple[int, str], ...]:
-    """Return the revisions that Knative must not collect, although they may have no traffic.
+    """Return the revisions that the Route names without traffic, so that nothing deletes them.
 
     Durable runs finish on theirs. The stable one is needed until the rollout ends: Knative moves the traffic
     before the record says so, and a canary or an automatic rollback returns to the recorded revision.

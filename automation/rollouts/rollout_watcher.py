@@ -27,6 +27,7 @@ from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.pod_status import condition, pod_failure
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.periodic.periodic_tasks import Isolated
+from automation.rollouts.revision_cleanup import RevisionStore
 from components.manifests.function import NUMBER, ON, ROLLOUT
 from kn_common.system import REAL, System
 
@@ -44,7 +45,7 @@ _MAX_CONCURRENT_ROLLOUTS: Final = 8
 """Number of rollouts that advance concurrently. Each waits for the cluster and the state backend."""
 
 
-class ServiceObserver(Protocol):
+class ServiceObserver(RevisionStore, Protocol):
     """Reads functions' Knative Services. Calls take a few seconds and raise DependencyUnavailable."""
 
     def list_pending_rollouts(self) -> Sequence[Json]:
@@ -52,9 +53,6 @@ class ServiceObserver(Protocol):
 
     def list_functions(self) -> Sequence[FunctionId]:
         """Return the functions whose Services the platform created."""
-
-    def service(self, function: FunctionId) -> Json | None:
-        """Return a function's Service, or None if it does not exist."""
 
     def pods(self, revision: str) -> Sequence[Json]:
         """Return the pods of a Knative revision."""
@@ -398,10 +396,7 @@ def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> Blocke
     )
     if not failed:
         return None
-    is_missing = "not found" in routes["message"]
-    return BlockedRoute(
-        failed_revision=failed, ready_revision=newest, percent=sum(percentages), is_missing=is_missing
-    )
+    return BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(percentages))
 
 
 def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> RolloutObserved:

@@ -47,7 +47,7 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         _rule("", ["pods"], ["list", "watch", "patch", "delete"]),
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
-        _rule("serving.knative.dev", ["revisions"], ["list", "watch", "patch"]),
+        _rule("serving.knative.dev", ["revisions"], ["list", "watch", "patch", "delete"]),
         _rule("serving.knative.dev", ["domainmappings"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("eventing.knative.dev", ["triggers"], verbs),
         _rule("sources.knative.dev", ["pingsources"], list(dict.fromkeys([*verbs, "list"]))),

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.external_secrets import KINDS, RABBITMQ, STORES
-from components.manifests.knative import INACTIVE_REVISIONS, INGRESSES, PROBE_MILLISECONDS, SERVING
+from components.manifests.knative import INGRESSES, PROBE_MILLISECONDS, SERVING
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.shared_settings import SharedSettings
@@ -42,12 +42,6 @@ class KnativeSettings(Group):
 
     On average, a cold start takes up to half of it longer. It has no effect with `knativeManaged: false`, or
     before Knative 1.21.
-    """
-    inactive_revisions: int = setting(values.within(0, 1000), INACTIVE_REVISIONS)
-    """Number of revisions without a route that Knative retains for each Knative Service in the cluster.
-
-    Functions need none, because a rollback creates a new revision. It has no effect with
-    `knativeManaged: false`.
     """
     untagged_registries: tuple[str, ...] = setting(values.registries, ())
     """Registries that use plain HTTP. Knative does not resolve their tags to digests."""

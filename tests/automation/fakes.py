@@ -221,6 +221,9 @@ class Services(Fake):
     def list_revisions(self, function):
         return []
 
+    def list_unrouted_revisions(self):
+        return []
+
     def list_rejected_revisions(self):
         return []
 

@@ -124,7 +124,6 @@ TABLE = {
     "knativeGatewayAnnotations": ((), '{"example.com/scheme": "public"}'),
     "knativeIngress": ("kourier", "istio"),
     "knativeIssuer": ("", "letsencrypt"),
-    "knativeInactiveRevisions": (3, "1"),
     "knativeProbeMilliseconds": (None, "50"),
     "knativeVersion": ("", "1.22"),
     "operators": ((), ""),

@@ -51,7 +51,11 @@ SCOPE = Scope(
     builds=5,
 )
 
-ELSEWHERE = {"storageEndpoint": "http://minio.storage.svc:9000", "registryAddress": "registry.test"}
+ELSEWHERE = {
+    "storageEndpoint": "http://minio.storage.svc:9000",
+    "storageExpiry": "false",
+    "registryAddress": "registry.test",
+}
 """An environment that does not use AWS."""
 UNWATCHED = {**ELSEWHERE, "observabilityEnabled": "false"}
 """Also omits dashboards and alerts, which take a quarter of the time to declare."""

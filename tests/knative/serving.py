@@ -26,9 +26,7 @@ def install(installer: Installer, issuer: str) -> None:
         *(module.download() / "config" for module in libraries),
     ]
     objects = manifests.adapt(manifests.read(*folders), provide_images(installer))
-    arguments = knative.KnativeArgs(
-        replicas=1, inactive_revisions=0, issuer=issuer, untagged_registries=(REGISTRY,)
-    )
+    arguments = knative.KnativeArgs(replicas=1, issuer=issuer, untagged_registries=(REGISTRY,))
     config = knative.serving(arguments)["spec"]["config"]
     for config_map in manifests.select(objects, "ConfigMap"):
         name = config_map["metadata"]["name"].removeprefix("config-")

@@ -72,7 +72,7 @@ class Knative:
         """Percentage by revision, oldest revision first."""
         self.tagged = {}
         self.deleted = set()
-        """Revisions that no longer exist. Knative collects them as with `knativeInactiveRevisions: 0`."""
+        """Revisions that no longer exist. Each is deleted as soon as the Route does not name it."""
         self.invoked = set()
         """Revisions that have handled invocations."""
         self._seen = None, None, 0

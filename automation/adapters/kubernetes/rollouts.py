@@ -2,7 +2,7 @@
 
 import contextlib
 import datetime
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
@@ -20,7 +20,7 @@ from kn_common.kubernetes_client.selectors import selector_text
 
 
 class KubernetesRollouts(NamespaceClient):
-    """See ServiceObserver and AddressReader."""
+    """See ServiceObserver, RevisionStore and AddressReader."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
@@ -60,6 +60,19 @@ class KubernetesRollouts(NamespaceClient):
 
     def list_revisions(self, function: FunctionId) -> list[dict[str, Any]]:
         return self._list(self._revisions, function.selector)
+
+    def list_unrouted_revisions(self) -> Iterator[Json]:
+        labels = f"serving.knative.dev/routingState=reserve,{HAS_FUNCTION_LABELS}"
+        with translate_errors(self._ERROR_PREFIX):
+            yield from self._client.pages(self._revisions, labels=labels, limit=PAGE_SIZE)
+
+    def delete_revision(self, metadata: Json) -> bool:
+        # Knative relabels a Revision that a Route names again, which changes its version.
+        options = {"preconditions": {key: metadata[key] for key in ("uid", "resourceVersion")}}
+        with translate_errors("cannot delete a revision"), contextlib.suppress(Conflict, NotFound):
+            self._client.delete(f"{self._revisions}/{metadata['name']}", options)
+            return True
+        return False
 
     def list_rejected_revisions(self) -> list[Json]:
         with translate_errors(self._ERROR_PREFIX):

@@ -1,7 +1,7 @@
 """Reconciles Services into Configurations, Revisions and Routes, and reports their status.
 
 The controller is level-triggered. Unlike Knative, it ignores Configurations and Routes that were not created
-from a Service.
+from a Service, and collects no revisions, which Knative does by default only beyond 20 for a Service.
 """
 
 import contextlib
@@ -13,6 +13,7 @@ from local.emulator.apiserver.store import Store
 from local.emulator.objects import Json, condition, is_terminating, is_true, key, label
 from local.emulator.serving.manifests import (
     GENERATION_LABEL,
+    ROUTING_STATE_LABEL,
     SERVICE_LABEL,
     configuration_of,
     revision_name,
@@ -81,7 +82,7 @@ class ServiceController:
         newest = configuration["status"].get("latestCreatedRevisionName", "")
         self._on_traffic(namespace, name, targets, newest)
         named = {target.get("revisionName", "") for target in route["spec"]["traffic"]}
-        self._delete_old_revisions(configuration, revisions, named | {target.revision for target in targets})
+        self._label_revisions(route, revisions, {newest, *named, *(target.revision for target in targets)})
 
     def _reconcile_configuration(self, ksvc: Json, revisions: dict[str, Json]) -> Json:
         configuration = self._ensure(CONFIGURATION, configuration_of(ksvc))
@@ -156,17 +157,21 @@ class ServiceController:
             return live
         return self._store.update(kind, {**live, "metadata": metadata, "spec": desired["spec"]})
 
-    def _delete_old_revisions(
-        self, configuration: Json, revisions: dict[str, Json], routed: set[str]
-    ) -> None:
-        """Delete the unused revisions, as Knative does with `knativeInactiveRevisions: 0`."""
-        status = configuration["status"]
-        in_use = routed | {status.get("latestCreatedRevisionName"), status.get("latestReadyRevisionName")}
-        for name in sorted(revisions.keys() - in_use):
-            address = key(revisions[name])
-            if not self._has_requests(*address):  # There is no queue-proxy that would complete them.
-                with contextlib.suppress(ApiError):
-                    self._store.delete(REVISION, *address)
+    def _label_revisions(self, route: Json, revisions: dict[str, Json], routed: set[str]) -> None:
+        """Mark which revisions the Route names. Knative releases none while the Route's state is unknown.
+
+        A revision also stays active while it has requests, because no queue-proxy would complete them after
+        its deletion.
+        """
+        is_resolved = condition(route, "Ready").get("status") in ("True", "False")
+        for name, revision in [*revisions.items()]:
+            state = "active" if name in routed else "reserve"
+            if state != label(revision, ROUTING_STATE_LABEL) and (
+                name in routed or (is_resolved and not self._has_requests(*key(revision)))
+            ):
+                change = {"metadata": {"labels": {ROUTING_STATE_LABEL: state}}}
+                with contextlib.suppress(ApiError):  # it was deleted concurrently
+                    revisions[name] = self._store.patch(REVISION, *key(revision), change)
 
 
 def _previous_targets(route: Json, revisions: Mapping[str, Json]) -> list[Target]:

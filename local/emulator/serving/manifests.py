@@ -10,6 +10,7 @@ SERVICE_LABEL = f"{DOMAIN}/service"
 CONFIGURATION_LABEL = f"{DOMAIN}/configuration"
 GENERATION_LABEL = f"{DOMAIN}/configurationGeneration"
 REVISION_LABEL = f"{DOMAIN}/revision"
+ROUTING_STATE_LABEL = f"{DOMAIN}/routingState"
 _DEFAULT_PORT = 8080
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
@@ -68,6 +69,7 @@ def revision_of(configuration: Json) -> Json:
                 CONFIGURATION_LABEL: metadata["name"],
                 f"{DOMAIN}/configurationUID": metadata["uid"],
                 GENERATION_LABEL: str(metadata["generation"]),
+                ROUTING_STATE_LABEL: "active",
             },
             "annotations": template_metadata.get("annotations") or {},
             "ownerReferences": [owner_reference(configuration)],

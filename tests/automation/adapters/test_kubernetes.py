@@ -234,6 +234,19 @@ def test_idle_revisions_scale_to_zero(cluster):
     }
 
 
+def test_deletes_only_unchanged_unrouted_revisions(cluster):
+    for name, state in (("a", "reserve"), ("b", "reserve"), ("c", "active"), ("d", "pending")):
+        cluster.put("Revision", name, labels_for("sum") | {"serving.knative.dev/routingState": state})
+    cluster.put("Revision", "of-another-team", {"serving.knative.dev/routingState": "reserve"})
+    adapter = cluster.adapter(KubernetesRollouts)
+    first, second = (revision["metadata"] for revision in adapter.list_unrouted_revisions())
+    adapter.annotate_revision("b", {"serving.knative.dev/routes": "sum"})
+
+    assert [adapter.delete_revision(each) for each in (first, first, second)] == [True, False, False]
+    remaining = cluster.client.list(cluster.path("Revision"))["items"]
+    assert [revision["metadata"]["name"] for revision in remaining] == ["b", "c", "d", "of-another-team"]
+
+
 def test_lists_and_watches_subscribers(cluster):
     subscriptions = cluster.adapter(KubernetesSubscriptions)
     annotations = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}

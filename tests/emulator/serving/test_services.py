@@ -7,7 +7,7 @@ from automation.rollouts.rollout_watcher import service_observation
 from components.manifests.function import knative_service
 from local.emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
 from local.emulator.apiserver.store import Write
-from local.emulator.serving.manifests import pod_of
+from local.emulator.serving.manifests import ROUTING_STATE_LABEL, pod_of
 from tests.components.examples import FUNCTION
 from tests.emulator.node.harness import NS, LiveObject
 from tests.waiting import eventually_async
@@ -29,7 +29,7 @@ async def test_new_service_has_knative_status(fn):
     assert revision.pods()[0].get()["spec"]["containers"][0]["image"] == image
     fn.patch(metadata={"labels": {"team": "a"}})
     assert (await fn.deploy("two")).name == "fn-00002", "only a changed template makes a revision"
-    await eventually_async(lambda: not revision.get())
+    await eventually_async(lambda: revision.get()["metadata"]["labels"][ROUTING_STATE_LABEL] == "reserve")
 
 
 async def test_rollout_drains_without_losing_requests(fn):
