@@ -350,7 +350,7 @@ class PlatformSettings(Group):
         for key in KEYS.values():
             if key.setting.derived and key.field not in explicit[key.group]:
                 parsed[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
-        _derive_across_groups(parsed, environment)
+        _derive_across_groups(parsed)
         top_level = parsed[""] | {"explicit_keys": explicit_keys}
         groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
         if not {"quota", "functions"} & invalid_groups:
@@ -415,12 +415,12 @@ def _read(
     return parsed, invalid_groups
 
 
-def _derive_across_groups(parsed: Mapping[str, dict[str, Any]], environment: str) -> None:
+def _derive_across_groups(parsed: Mapping[str, dict[str, Any]]) -> None:
     """Add the defaults that depend on another group's keys."""
     if parsed["service"].get("image_build") is False and "image" not in parsed["service"]:
         # The image is pushed after the update that creates its repository.
         parsed["installation"].setdefault("wait_for_ready", False)
-    if environment != "local" and parsed["knative"].get("managed", KnativeSettings.managed):
+    if parsed["knative"]["managed"]:
         # Knative rejects tolerations, unless the stack enables them.
         parsed["tenants"].setdefault("failover_seconds", FAILOVER_SECONDS)
 

@@ -186,7 +186,8 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
-            - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, watch, patch, delete]}}
+            - {{apiGroups: [serving.knative.dev], resources: [revisions],
+               verbs: [list, watch, patch, delete]}}
             - {{apiGroups: [serving.knative.dev], resources: [domainmappings], verbs: [{apply}, list]}}
             - {{apiGroups: [eventing.knative.dev], resources: [triggers], verbs: [{apply}]}}
             - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}, list]}}

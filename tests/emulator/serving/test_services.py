@@ -44,8 +44,10 @@ async def test_rollout_drains_without_losing_requests(fn):
         await fn.deploy("three")
         await clients
         await eventually_async(lambda: not second.pods())
+        assert old.get()["metadata"]["labels"][ROUTING_STATE_LABEL] == "active"
     assert (await long)["version"] == "one"
-    await eventually_async(lambda: not (old.pods() or old.get()))
+    await eventually_async(lambda: not old.pods())
+    await eventually_async(lambda: old.get()["metadata"]["labels"][ROUTING_STATE_LABEL] == "reserve")
 
 
 async def test_failed_revision_never_gets_traffic(fn):
