@@ -23,12 +23,7 @@
   observability   Observability: monitors, rules and dashboards
   function        FunctionComponent: a function's account, configuration, Service and Trigger
   build           BuildComponent: the Kaniko Job with its monitor
-  compat          keeps the module names of earlier releases importable
 
 Import modules by name (`from components.function import FunctionComponent`). This file imports none of them,
 so the pure ones can be used without loading the Pulumi SDK.
 """
-
-from components import compat
-
-compat.install()

@@ -284,7 +284,6 @@ def service(
                 args.observability.otlp_endpoint, args.observability.trace_ratio
             ),
         },
-        region=args.storage_region,
         static_keys=bool(args.storage.access_key_id) or args.secrets.holds(STORAGE),
         passphrase_stored=args.secrets.holds(STATE),
         outcome_key=args.delivery.outcome_callback_key,

@@ -6,7 +6,6 @@ from typing import Final
 
 import pulumi
 
-from components.engines import ENGINE_VARIABLE
 from components.kubernetes_objects import BaseComponent, annotation, version
 from components.manifests import service as manifests
 from components.manifests.metadata import secret
@@ -20,11 +19,6 @@ from components.manifests.service_environment import (
     TOKENS,
     ServiceArgs,
 )
-from components.settings.delivery import DeliverySettings
-from components.settings.registry import RegistrySettings
-from components.settings.service import ServiceSettings
-from components.settings.storage import StorageSettings
-from kn_common.variables import to_variables
 
 __all__ = ["Service", "ServiceArgs"]
 
@@ -63,7 +57,7 @@ class Service(BaseComponent):
         if "state" in secrets:
             versions = {**args.secret_versions, STATE_SECRET: version(secrets["state"])}
             args = dataclasses.replace(args, secret_versions=versions)
-        workload = manifests.workload(dataclasses.replace(args, variables=_collect_variables(args)))
+        workload = manifests.workload(args)
         if reread := [version(secrets[role]) for role in _RELOADED_SECRETS if role in secrets]:
             metadata = workload["deployment"]["metadata"]
             mounted = pulumi.Output.all(*reread).apply(" ".join)
@@ -72,24 +66,6 @@ class Service(BaseComponent):
         self._add("deployment", workload.pop("deployment"), self._awaited, after_update=[hook])
         self._add_all(workload, self._awaited)
         self._finish(service_name=manifests.NAME)
-
-
-def _collect_variables(args: ServiceArgs) -> dict[str, str]:
-    """Return `variables`, and those of the arguments that repeat a stack key."""
-    return {
-        ENGINE_VARIABLE: args.engine,
-        **to_variables(DeliverySettings, broker_uri=args.broker_url, emits=tuple(args.emits)),
-        **to_variables(DeliverySettings, sink_uri=args.sink_uri, scheduler_uri=args.scheduler_uri),
-        **to_variables(RegistrySettings, insecure=args.insecure_registry),
-        **to_variables(ServiceSettings, signed_paths=tuple(args.signed_paths)),
-        **to_variables(
-            StorageSettings,
-            region=args.region,
-            endpoint=args.storage_endpoint,
-            path_style=args.storage_path_style,
-        ),
-        **args.variables,
-    }
 
 
 async def _wait_until_mounted(args: pulumi.ResourceHookArgs) -> None:

@@ -23,7 +23,6 @@ from engine.state.snapshot import Snapshot
 from engine.values.model import contains_secret, contains_unknown, unwrap
 from engine.values.signatures import UNKNOWN_TEXT
 from kn_common.state_storage.backend import Backend
-from kn_common.state_storage.compat import with_replace
 from kn_common.state_storage.errors import WaitCanceled
 from kn_common.state_storage.listing import ListedStack
 from kn_common.state_storage.locks import StackMutexes
@@ -55,7 +54,7 @@ class Stacks:
         salt: str | None = None,
         options: StorageOptions = PULUMI_DEFAULTS,
     ) -> None:
-        self._storage = Storage(with_replace(backend), options)
+        self._storage = Storage(backend, options)
         self._reader = StackReader(self._storage, self._secrets)
         self._passphrase = passphrase
         self._mutexes = StackMutexes()

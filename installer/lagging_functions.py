@@ -45,16 +45,14 @@ def wait_in_context(context: str, env: Mapping[str, str], echo: Callable[[str], 
 
 
 def wait_for_functions(
-    read_status: Callable[[], EnvironmentStatusJson | None],
+    read_status: Callable[[], EnvironmentStatusJson],
     echo: Callable[[str], None],
     sleep: Callable[[float], None] = time.sleep,
 ) -> None:
     """Poll `GET /status` until no function lags. Raises CliError if some remain, and CommandError."""
     fewest, progress_at, shown = math.inf, 0, ""
     for seconds in itertools.count(0, _POLL_SECONDS):
-        status = read_status()
-        # An older control plane has no status, or does not report these functions.
-        lagging = status.get("lagging_functions", []) if status else []
+        lagging = read_status()["lagging_functions"]
         if lagging == []:
             break
         if lagging and len(lagging) < fewest:

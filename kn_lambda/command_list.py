@@ -151,10 +151,7 @@ STAGE_COMMANDS = frozenset(name for name in COMMANDS if name.split()[0] not in _
 ALIASES = {
     "up": "deploy",
     "list": "ls",
-    "get": "describe",
     "status": "describe",
-    "dead": "dlq",
-    "trial": "replay-test",
     "rm": "delete",
     "build list": "build ls",
     "dlq list": "dlq ls",
@@ -165,8 +162,7 @@ ALIASES = {
     "stage rm": "stage delete",
     "token list": "token ls",
 }
-FORMER_COMMANDS = ("get", "trial", "dead", "dead ls", "dead show", "dead replay", "dead purge")
-"""Former command names. They are hidden from the help, but control planes may mention them in hints."""
+"""The names that other tools have for these commands."""
 
 
 def overview(group: str = "") -> str:

@@ -2,7 +2,7 @@
 
 from enum import IntEnum
 
-from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
+from kn_lambda.command_list import COMMANDS
 from kn_lambda.redaction import redact
 
 
@@ -43,7 +43,7 @@ class CommandError(Exception):
     def remedy(self) -> str:
         """The hint, formatted for display."""
         first = self.hint.partition(" ")[0]
-        is_command = first in (*COMMANDS, *FORMER_COMMANDS, "--help")
+        is_command = first in (*COMMANDS, "--help")
         return f"see: kn-lambda {self.hint}" if is_command else self.hint
 
 

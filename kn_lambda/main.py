@@ -60,7 +60,7 @@ def _dispatch(argv: list[str]) -> int:
         from kn_lambda.commands.env import env
 
         return env(arguments)
-    from kn_lambda.terminal.flags import build_parser, reject_both_names
+    from kn_lambda.terminal.flags import build_parser
     from kn_lambda.terminal.hints import program_name, remember_invocation
     from kn_lambda.terminal.ignored_input import find_empty_arguments, find_repeated_flags
     from kn_lambda.terminal.output import Output
@@ -74,7 +74,6 @@ def _dispatch(argv: list[str]) -> int:
         if args.program or remainder == ["--"]:
             parser.error("put -- and then a command after the flags, such as: -- npm test")
         args.program = remainder
-    reject_both_names(command, arguments)
     remember_invocation(args)
     for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
         Output(colour=args.color).warn(warning)

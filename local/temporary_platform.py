@@ -73,7 +73,7 @@ async def _start(session: Session, console: Console) -> Addresses:
 
 def _command_environment(addresses: Addresses) -> dict[str, str]:
     return {
-        TENANT_VARIABLE: os.environ.get("KN_LAMBDA_THIRD_PARTY", LOCAL_TENANT),
+        TENANT_VARIABLE: LOCAL_TENANT,
         **os.environ,
         "KN_LAMBDA_CONTEXT": LOCAL,  # The user's current context would add its tenant and stage.
         "KN_LAMBDA_SERVER": addresses.service,

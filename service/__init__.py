@@ -7,7 +7,7 @@
 - What all servers share: `config`, `servers`, `routes`, `auth`, `http` and `observability`.
 
 `app` assembles the control plane, `dependencies` has what its endpoints share, and `route_policy` lists all
-routes. `openapi`, `asyncapi` and `doors` are commands for `python -m`, which generate the API's documents.
+routes. `openapi` and `asyncapi` are commands for `python -m`, which generate the API's documents.
 """
 
 from components.version import VERSION

@@ -4,11 +4,9 @@
 so every route has an explicit policy. `make docs` generates docs/reference/routes.md from it.
 """
 
-import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import IntEnum, StrEnum
-from pathlib import Path
 from typing import Final
 
 from components.event_paths import PUBLISH_PATH
@@ -431,8 +429,6 @@ _HEADINGS: Final = {
     "dead letters": "Dead-letter service",
     "consumer": "RabbitMQ consumer",
 }
-_BEGIN: Final = "<!-- written by `make doors` -->\n"
-_END: Final = "<!-- end -->\n"
 _TITLE: Final = "# HTTP routes and required permissions\n"
 _INTRODUCTION: Final = f"""\
 <!-- Generated from service/route_policy.py by `make docs`. Do not edit. -->
@@ -510,14 +506,3 @@ def _format_ports(policy: RoutePolicy) -> str:
 def _format_requirement(policy: RoutePolicy) -> str:
     requirement = f"`{policy.requirement}`" if policy.requirement in RIGHTS else policy.requirement
     return f"{requirement} (token or session)" if policy.in_browsers else requirement
-
-
-def write_page(path: Path) -> None:
-    """Write the reference page to a file. If the file has the markers, replace only the text between them."""
-    before, marker, rest = (path.read_text() if path.exists() else "").partition(_BEGIN)
-    if marker:
-        path.write_text(f"{before}{_BEGIN}{_render_tables()}{_END}{rest.partition(_END)[2]}")
-    elif not before or before.startswith(_TITLE):
-        path.write_text(render_page())
-    else:
-        sys.exit(f"cannot write {path}: it is not the route reference; specify that page or a new file")

@@ -16,9 +16,8 @@ PACKAGES = ("automation", "components", "kn_common", "kn_lambda", "local", "moni
 """
 SKIPPED = (
     "local/emulator/",  # It replaces Kubernetes and Kaniko, and may not import the components.
-    "components/compat.py",  # Its strings are the names of Python constants.
     "service/console/starters/",  # These are users' programs, which cannot import the platform.
-    "kn_lambda/terminal/ignored_input.py",  # Its strings are parts of misspelled names.
+    "kn_lambda/config/variables.py",  # Its strings are parts of misspelled names.
 )
 
 OTHER_PROJECTS = re.compile(

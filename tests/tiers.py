@@ -69,7 +69,6 @@ QUICK_PATHS = (
     "tests/service/test_tokens.py",
     "tests/state_storage/test_folder.py",
     "tests/test_public_imports.py",
-    "tests/test_public_signatures.py",
 )
 """The main job, and each package that it uses. In a new clone, all of it must fit into 240 s of CPU time."""
 

@@ -188,7 +188,9 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         for failure in observed.failing_tasks
     ]
     for name, count in sorted(observed.backlog.items(), key=lambda item: -item[1]):
-        view_function = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
+        view_function = (
+            Remedy(label="View the function", command=f"describe {name}", page=f"functions/{name}"),
+        )
         title = f"{texts.pluralize(count, 'event')} queued for {name}"
         conditions += [
             Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)

@@ -51,6 +51,8 @@ def fleet_shortage_conditions(shortages: Mapping[str, Shortage]) -> Iterator[Con
                 cause=f"{cause}; an operator should {remedy}" + (f" {quota}" if quota else ""),
                 note=f"This affects {texts.abbreviate(names, _MAX_NAMES)}.",
                 remedies=(
-                    Remedy(label="View a function", command=f"get {names[0]}", page=f"functions/{names[0]}"),
+                    Remedy(
+                        label="View a function", command=f"describe {names[0]}", page=f"functions/{names[0]}"
+                    ),
                 ),
             )

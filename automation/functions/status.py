@@ -179,7 +179,7 @@ def _state(phase: str, conditions: Sequence[Condition]) -> str:
 def _address_condition(name: str, problem: AddressProblemJson) -> Condition:
     """Return the condition for an unready public address. It is not a revision's fault."""
     waits_for_certificate = problem["waits_for_certificate"]
-    watch = Remedy(label="Watch the function", command=f"get {name} --watch")
+    watch = Remedy(label="Watch the function", command=f"describe {name} --watch")
     check = Remedy(label="Check the environment", command="env doctor")
     return Condition(
         reason=Reason.CERTIFICATE_PENDING if waits_for_certificate else Reason.ADDRESS_NOT_READY,
@@ -208,7 +208,7 @@ def deployment_outcome(
     if (test or replay_test) and not (revision := test.get("revision") if test else None):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
         return test_condition or _superseded_condition(
-            None, f"your replay test of {name} was aborted", f"get {name}"
+            None, f"your replay test of {name} was aborted", f"describe {name}"
         )
     build_revisions = (
         entry["revision"] for entry in description["revisions"] if build and entry["build_id"] == build
@@ -221,7 +221,7 @@ def deployment_outcome(
             return _superseded_condition(
                 latest.get("by") if latest else None,
                 f"your build of {name} was aborted",
-                f"get {name} --watch",
+                f"describe {name} --watch",
             )
         if latest and latest.get("status") == "cancelled":
             reason = latest["message"] or latest["reason"] or ""
@@ -280,15 +280,15 @@ def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
         return
     promote = Remedy(
         label="Promote",
-        command=f"promote {name} --trial {replay_test['id']}",
+        command=f"promote {name} --replay-test {replay_test['id']}",
         event="command.function.promote",
         data={"trial": replay_test["id"]},
     )
     keep = rollback_remedy(description, description["revision"], f"Keep revision {description['revision']}")
-    view = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
+    view = Remedy(label="View test results", command=f"replay-test {name}", page=f"functions/{name}/trial")
     verdict = replay_test["verdict"]
     was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
-    retry = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
+    retry = [Remedy(label="Retry the replay test", command="deploy --replay-test")] if was_not_run else []
     upgrade = _name_upgrade(description, replay_test["build_id"])
     has_results = verdict and any(verdict["calls"].values())
     # Code that did not start in the test would not start after a promotion.

@@ -69,15 +69,6 @@ def display_term(value: str) -> str:
     return _DISPLAY_TERMS.get(value, value)
 
 
-def modernize_command(command: str) -> str:
-    """Return the command of a remedy with the documented names of the replay test's command and flags.
-
-    The API returns the former names, because they work with every release of the CLI.
-    """
-    command = re.sub(r"^trial(?= )", "replay-test", command)
-    return re.sub(r"(?<= )--(?:try|trial)(?!\S)", "--replay-test", command)
-
-
 def describe_rollout_traffic(rollout: RolloutJson | None) -> str:
     """Describe the newest revision's traffic, as the rest of a sentence."""
     if rollout is None:

@@ -12,7 +12,7 @@ _NAMED_IMPORTS: Final = 3
 
 
 def describe_start(run: RunJson) -> str:
-    """Say whether an invocation was a cold start. A control plane of an earlier release omits the keys."""
+    """Say whether an invocation was a cold start. The records of older images do not say."""
     if startup := run.get("startup"):
         return f"yes, waited {describe_phases(startup)}"
     return "no" if run.get("cold_start") is False else "unknown"

@@ -21,7 +21,7 @@ from automation.functions.admission import foreign_secret_problems
 from automation.functions.setting_layers import list_file_settings
 from automation.source import monorepos
 from automation.source.code import Code
-from automation.specs.manifest import MANIFESTS, describe_ignored_keys, parse_manifest
+from automation.specs.manifest import MANIFESTS, parse_manifest
 from automation.specs.overrides import apply_override
 from kn_common import textfiles
 from kn_common.textfiles.yaml import loader
@@ -64,7 +64,7 @@ def apply_manifest(event: FunctionDeploy, files: Code) -> tuple[FunctionDeploy, 
         )
         raise InvalidEvent(located[0], details=located) from error
     merged = replace(merged, manifest_settings=list_file_settings(event, merged))
-    return merged, [*notes, *describe_ignored_keys(manifest)]
+    return merged, list(notes)
 
 
 def _require_listed_sections(spec: Mapping[str, Any], allowed: Sequence[str]) -> None:

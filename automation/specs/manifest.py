@@ -48,11 +48,6 @@ _STRING_SECTIONS: Final = (
     "secrets",
 )
 """Sections of `spec` that contain only strings. Quantities are strings."""
-_IGNORED_SECTIONS: Final = (
-    *("secrets", "emits", "history", "retries"),
-    *("allowLoop", "allow_loop", "replayTest", "replay_test"),
-)
-"""Sections of `spec` that cause only a warning at the top level, where earlier releases ignored them."""
 _TOP_LEVEL_KEYS: Final = ("metadata", "spec")
 _METADATA_KEYS: Final = ("name", "namespace")
 _EXAMPLES: Final = {
@@ -278,29 +273,21 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
     return _Kind.TEXT
 
 
-def describe_ignored_keys(manifest: Manifest) -> Iterator[str]:
-    """Yield warnings about top-level keys that look like settings. Release 0.2.0 deployed such files."""
-    for name, value in manifest.document.items():
-        similar = get_close_matches(name.lower(), _EXAMPLES, 1, _STAGES_TYPO_RATIO)
-        if name in _IGNORED_SECTIONS:
-            yield manifest.describe_problem(name, f"{name} is ignored at the top level; move it under spec")
-        elif name not in _EXAMPLES and isinstance(value, dict) and similar:
-            yield manifest.describe_problem(
-                name, f"{name} is ignored; did you mean {similar[0]}?", example_of=similar[0]
-            )
-
-
 def _misplaced_keys(document: dict[str, Any]) -> Iterator[_Problem]:
     """Yield the problems of misspelled or misplaced top-level keys. Other unknown keys are ignored."""
-    spec_keys = (*_NUMERIC_SECTIONS, *_STRING_SECTIONS, "schedules", "answers", "canary")
-    for name in document:
-        if name in (*_TOP_LEVEL_KEYS, *_IGNORED_SECTIONS, *_EXAMPLES, "apiVersion", "kind"):
+    spec_keys = (*_NUMERIC_SECTIONS, *_STRING_SECTIONS, "schedules", "answers", "emits", "canary")
+    for name, value in document.items():
+        if name in (*_TOP_LEVEL_KEYS, *_EXAMPLES, "apiVersion", "kind"):
             continue
         if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
             yield name, f"unknown key {name}; did you mean {matches[0]}?", ""
         elif name in (*spec_keys, *_METADATA_KEYS):
             section = "metadata" if name in _METADATA_KEYS else "spec"
             yield name, f"{name} is not allowed at the top level; move it under {section}", ""
+        elif isinstance(value, dict) and (
+            matches := get_close_matches(name.lower(), _EXAMPLES, 1, _STAGES_TYPO_RATIO)
+        ):
+            yield name, f"unknown key {name}; did you mean {matches[0]}?", matches[0]
 
 
 def _describe_yaml_error(text: str, error: Any) -> str:

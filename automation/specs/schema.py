@@ -162,7 +162,7 @@ def suggest_field(name: str, allowed: Sequence[str], *, is_section: bool) -> str
             for node in _walk(_sections()[section])
             for field in node.get("properties", ())
         }
-        # An earlier control plane lists only the wire names, to which the CLI translates.
+        # The schema also has the wire names, for which the documented ones are suggested.
         documented = {name.lower(): name for name in (*DOCUMENTED_NAMES.values(), "allowLoop")}
         paths = nested | _SYNONYMS | paths | documented | DOCUMENTED_NAMES
     matches = get_close_matches(name.lower(), paths, 1, 0.7) or [

@@ -53,7 +53,7 @@ async def deploy_functions(session: Session, folder: Path) -> str:
     variables |= {
         "KN_LAMBDA_SERVER": session.addresses.service,
         "KN_LAMBDA_TOKEN": tokens_file(session.addresses).read_text().split()[0],
-        "KN_LAMBDA_THIRD_PARTY": TENANT,
+        "KN_LAMBDA_TENANT": TENANT,
     }
     for name, spec in _SPECS.items():
         (folder / name).mkdir()

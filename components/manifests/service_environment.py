@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from components.engines import EMBEDDED
 from components.manifests import kaniko
 from components.manifests.capacity import Capacity
 from components.manifests.containers import from_field, from_secret, variable
@@ -45,11 +44,7 @@ LOKI_FOLDER: Final = "/etc/knative-lambda/loki"
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceArgs:
-    """The control plane's configuration.
-
-    `variables` carries the stack's options. Some options also have a field, for programs that use only the
-    Service component, which adds them to `variables`.
-    """
+    """The control plane's configuration. `variables` carries the stack's options."""
 
     namespace: "pulumi.Input[str]"
     """Namespace of the control plane, functions and builds. The control plane's account must exist in it."""
@@ -67,7 +62,6 @@ class ServiceArgs:
     """Repository of functions' images."""
     cache_repository: "pulumi.Input[str]"
     """Repository of cached image layers."""
-    region: str
     source_bucket: "pulumi.Input[str]"
     """Bucket for the source code of functions."""
     context_bucket: "pulumi.Input[str]"
@@ -75,28 +69,12 @@ class ServiceArgs:
     """URL of functions' stacks in object storage, which all pods share."""
     log_level: str = "info"
     """debug, info, warn or error."""
-    engine: str = EMBEDDED
-    """Engine that updates functions, one of ENGINES."""
-    broker_url: str = ""
-    """In-cluster URL of the Broker's ingress. Defaults to the RabbitMQ Broker's Service."""
-    emits: tuple[str, ...] = ()
-    """Categories of events to publish, from EVENT_CATEGORIES."""
-    sink_uri: str = ""
-    """URL that receives the published events. Defaults to the Broker."""
-    scheduler_uri: str = ""
-    """URL of Notifi's scheduler, which receives the results of builds with a context ID. Optional."""
     pull_secret: "pulumi.Input[str]" = ""
     """Image pull Secret for functions. Optional."""
     push_secret: "pulumi.Input[str]" = ""
     """Secret with credentials to push images. Optional."""
     registry_login: str = ""
     """Secret with the control plane's own registry credentials, mounted as a file. Optional."""
-    insecure_registry: bool = False
-    """Whether the registry uses plain HTTP."""
-    storage_endpoint: str = ""
-    """URL of S3-compatible storage. If empty, AWS S3 is used."""
-    storage_path_style: bool = True
-    """Whether URLs have the bucket in the path instead of the host name."""
     static_keys: bool = False
     """Whether storage keys come from the Secret `knative-lambda-storage`.
 
@@ -124,8 +102,6 @@ class ServiceArgs:
     """`user:password` or a bearer token for Loki. None if Loki needs no authentication."""
     outcome_key: "pulumi.Input[str] | None" = None
     """Key that signs outcome callbacks."""
-    signed_paths: Sequence[str] = ()
-    """Paths that require signed events. If empty, the control plane's default applies."""
     source_rate: int | None = None
     """Maximum number of events per second from one source, per pod. None means no limit."""
     source_burst: int | None = None

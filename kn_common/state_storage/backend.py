@@ -5,6 +5,7 @@ so a new backend only has to implement this protocol.
 """
 
 import builtins
+from abc import abstractmethod
 from collections.abc import Iterator, Sequence
 from typing import Protocol, runtime_checkable
 
@@ -31,6 +32,7 @@ class Backend(Protocol):
         meaning as in `replace`.
         """
 
+    @abstractmethod  # An inherited empty method would discard every state.
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
         """Write a file durably if its current content is `known`. Otherwise raise Replaced.
 

@@ -140,8 +140,8 @@ class Storage:
         """Hold the stack without a lock, on storage that supports conditional writes.
 
         Other locks are respected. A lock holder reads the state after locking, and may then overwrite it
-        unconditionally, as Pulumi's CLI does and this platform did before 0.2.0. A lock that appears between
-        the first and the last write therefore means that the write may be undone.
+        unconditionally, as Pulumi's CLI does. A lock that appears between the first and the last
+        write therefore means that the write may be undone.
 
         Raises ConcurrentUpdateError in both cases. The caller must then decide again on the current state.
         """

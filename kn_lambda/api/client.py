@@ -108,9 +108,9 @@ class Service(Transport):
         """Return the object at a path as one of `automation.api_types`. Raises CommandError."""
         return self.request("GET", path, query=query).parse(document_type)
 
-    def find_as(self, document_type: type[_Document], path: str, *absent: int) -> _Document | None:
-        """Like `get_as`, but return None for a 404 or a status in `absent`."""
-        response = self.request("GET", path, accept=(404, *absent))
+    def find_as(self, document_type: type[_Document], path: str) -> _Document | None:
+        """Like `get_as`, but return None for a 404."""
+        response = self.request("GET", path, accept=(404,))
         return response.parse(document_type) if response.status == 200 else None
 
     def get_function(self, name: str) -> FunctionJson:

@@ -1,7 +1,6 @@
 """Lists and writes the keys of an own or shared Secret, in the cluster or through the control plane."""
 
 import base64
-import contextlib
 import json
 from argparse import Namespace
 from collections.abc import Callable, Mapping
@@ -66,12 +65,11 @@ class FunctionSecret(Protocol):
 def open_secret(args: Namespace, service: Service, owner: SecretOwner) -> FunctionSecret:
     """Return a Secret for reading and writing. Raises CommandError.
 
-    The user's cluster account is used only on request, or if the control plane is too old for secrets.
+    The user's cluster account is used only on request.
     """
-    if not (args.kube_context or args.namespace):
-        with contextlib.suppress(_Unsupported):
-            return ServiceSecret(args, service, owner)
-    return ClusterSecret(args, service, owner)
+    if args.kube_context or args.namespace:
+        return ClusterSecret(args, service, owner)
+    return ServiceSecret(args, service, owner)
 
 
 def fetch_keys(service: Service, owner: SecretOwner, kube_context: str = "") -> list[str]:
@@ -113,10 +111,6 @@ def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str
     return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
 
 
-class _Unsupported(CommandError):
-    """The control plane has no routes for secrets."""
-
-
 class ServiceSecret:
     """A Secret that the control plane writes. See FunctionSecret."""
 
@@ -124,12 +118,8 @@ class ServiceSecret:
         self.owner, self.name = owner, owner.secret_name
         self._service = service
         self._query = {"dry_run": getattr(args, "plan", False) and "true"}
-        # Read first, so that a rejected token or an older control plane is reported before any prompt.
-        response = service.request("GET", owner.path, accept=(404, 405))
-        if response.is_unsupported:
-            raise _Unsupported("the control plane is too old to manage secrets; upgrade it", Exit.UNREACHABLE)
-        if response.status != 200:
-            raise service.response_error(response, owner.path)
+        # Read first, so that a rejected token is reported before any prompt.
+        response = service.request("GET", owner.path)
         self._keys: list[str] = response.json()["keys"]
         self.restored: Mapping[str, str] = response.field("restored") or {}
 
@@ -144,10 +134,7 @@ class ServiceSecret:
         """See FunctionSecret."""
         body = json.dumps({"values": values, "restart": restart}, ensure_ascii=False).encode()
         headers = {"Content-Type": "application/json"}
-        response = self._service.request(
-            "POST", self.owner.path, body, query=self._query, headers=headers, accept=(405,)
-        )
-        return None if response.status == 405 else response.json()
+        return self._service.request("POST", self.owner.path, body, query=self._query, headers=headers).json()
 
     def write(self, values: Mapping[str, bytes | None]) -> None:
         """See FunctionSecret."""

@@ -22,8 +22,6 @@ from kn_lambda.errors import CommandError, Exit, UnreachableError
 _MAX_BACKOFF_SECONDS: Final = 15.0
 _STARTING: Final = "pod is not running"
 """kubectl's error while the Service's only pod is being replaced."""
-_NO_SUCH_PORT: Final = re.compile("does not have a (service|named) port")
-"""kubectl's errors for a port that the Service lacks, or that an old pod lacks during a rolling update."""
 _STARTUP_TIMEOUT_SECONDS: Final = 60
 _BRIEF_SECONDS: Final = 10
 """A repeated failure is not reported again if the tunnel lasted less than this."""
@@ -37,14 +35,12 @@ class Target(NamedTuple):
     description: str
     service: str
     port: int
-    fallback_port: int = 0
-    """The port to use if the Service or its pod lacks `port`."""
 
 
 CONTROL_PLANE_PROBES: Final = Target("the control plane", "knative-lambda-builder", 80)
 """The control plane's main port, whose probes need no credential."""
-_CONTROL_PLANE: Final = CONTROL_PLANE_PROBES._replace(port=8083, fallback_port=CONTROL_PLANE_PROBES.port)
-"""The port on which every request needs a credential. Older releases and stacks without tokens lack it."""
+_CONTROL_PLANE: Final = CONTROL_PLANE_PROBES._replace(port=8083)
+"""The port on which every request needs a credential."""
 
 
 def _find_program() -> list[str]:
@@ -108,10 +104,7 @@ class Tunnel:
         deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
         while not self._closed.wait(delay):
             started_at = time.monotonic()
-            local_port = address.rpartition(":")[2]
-            new_address, message = self._run(local_port, self._target.port)
-            if self._target.fallback_port and _NO_SUCH_PORT.search(message):
-                new_address, message = self._run(local_port, self._target.fallback_port)
+            new_address, message = self._run(address.rpartition(":")[2])
             if self._closed.is_set():
                 return
             if not (address or new_address) and _STARTING in message and time.monotonic() < deadline:
@@ -132,13 +125,13 @@ class Tunnel:
             # Ctrl-C also stops kubectl. Without a delay, it would be restarted immediately.
             last_message, delay = message, 0.5 if new_address else min(_MAX_BACKOFF_SECONDS, 2 * delay)
 
-    def _run(self, port: str, service_port: int) -> tuple[str, str]:
+    def _run(self, port: str) -> tuple[str, str]:
         """Run kubectl until it exits. Return its local address, if any, and its last output."""
         with self._lock:
             if self._closed.is_set():
                 return "", ""
             self._process = subprocess.Popen(
-                with_parent_death_signal([*self._command, f"{port}:{service_port}"], signal.SIGTERM),
+                with_parent_death_signal([*self._command, f"{port}:{self._target.port}"], signal.SIGTERM),
                 env=self._environment,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,

@@ -26,7 +26,7 @@ from kn_lambda.terminal.prompts import can_prompt, confirm
 
 _CREATING_COMMANDS: Final = ("deploy", "plan", "secret set", "secret import")
 """The commands that create their stage and tenant if these do not exist, and their previews."""
-_NO_ACCESS_STATUSES: Final = (401, 403, 404, 405)
+_NO_ACCESS_STATUSES: Final = (401, 403, 404)
 """The token or the release of the control plane rules out a lookup. The command itself reports that."""
 _PRODUCTION_WORDS: Final = (stages.PRODUCTION, "prod", "prd", "live")
 _NON_PRODUCTION_WORDS: Final = (

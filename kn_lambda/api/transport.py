@@ -38,7 +38,7 @@ SOURCE: Final = "kn-lambda"
 SYNC_INVOKE_TYPE: Final = "io.knative.lambda.invoke.sync"
 """Type of the event whose response comes from the function itself."""
 RECORD_ONLY: Final = {"live_status": "false"}
-"""The query for a function whose status omits what is not in its record. Older control planes ignore it."""
+"""The query for a function whose status omits what is not in its record."""
 _EVENT_STREAM_MEDIA_TYPE: Final = "text/event-stream"
 TIMEOUT_SECONDS: Final = 60.0
 _CONNECTION_ERRORS: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)

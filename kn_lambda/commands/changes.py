@@ -77,7 +77,7 @@ def show_replay_test(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
         replay_test = service.get_as(ReplayTestJson, function_path(name, "trial"))
-        status = conditions.status_of(service.get_function(name))
+        status = service.get_function(name)["status"]
     differing = [entry for entry in replay_test["calls"] if entry["kind"] != "same"]
     rows = [
         (

@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda.command_list import ALIASES, COMMANDS, FORMER_COMMANDS
+from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import CommandError
 from kn_lambda.terminal.flags import COMMON, FLAGS
 from kn_lambda.terminal.output import Output, sanitize
@@ -129,7 +129,7 @@ def _suggest(previous: list[str], current: str) -> Iterator[Suggestion]:
 
 def _suggest_commands(prefix: str) -> Iterator[Suggestion]:
     for name, target in (*((name, name) for name in COMMANDS), *ALIASES.items()):
-        if name.startswith(prefix) and " " not in name[len(prefix) :] and name not in FORMER_COMMANDS:
+        if name.startswith(prefix) and " " not in name[len(prefix) :]:
             yield name[len(prefix) :], COMMANDS[target][0]
 
 
@@ -147,8 +147,7 @@ def _suggest_arguments(command: str, previous: list[str], current: str) -> Itera
         yield from _suggest_values(by_word[previous[-1]]["name"], by_word[previous[-1]], current, previous)
     elif current.startswith("-"):
         for words, settings in flags:
-            # Additional long names of a flag are aliases. They are accepted but not suggested.
-            yield from islice(((word, settings["help"]) for word in words if word.startswith("--")), 1)
+            yield from ((word, settings["help"]) for word in words if word.startswith("--"))
     else:
         positional_values = [
             word

@@ -170,13 +170,10 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         promotion.validate_flags(args, name)
     spec = _read_spec(args, name) if has_folder else {}
     function_secret = function_secret_name(name)
-    # The control plane stores values from function.yaml and from flags separately. Older versions read only
-    # the merged `spec`.
+    # The control plane stores values from function.yaml and from flags separately.
     layers = {"flags": apply_flags({}, args, function_secret), "unset": _unset_paths(args)}
     if has_folder:
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
-    if not {"env", "secrets"} & spec.keys() and (args.env or args.secret or args.unset):
-        spec["env"] = _fetch_current_variables(service, name)
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers, **_time_to_live(args, name)}
@@ -232,7 +229,7 @@ def _function_folder(args: Namespace) -> Path:
 
 
 def _fetch_current_variables(service: Service, name: str) -> dict[str, Any]:
-    """Fetch a function's current variables, because the flags change individual variables."""
+    """Fetch a function's current variables."""
     configuration = service.find_configuration(name)
     secrets = {
         secret["name"]: reference_secret(secret["secret"], secret["key"])

@@ -53,18 +53,11 @@ def list_members(
     tenant_id: str,
     application: str,
     on_unreadable: Callable[[str], object] = lambda name: None,
-) -> list[str] | None:
-    """Return an application's functions in one stage, or None if the control plane does not record them."""
-    try:
-        functions = list(
-            service.list_functions(
-                on_unreadable=on_unreadable, third_party_id=tenant_id, application=application
-            )
-        )
-    except CommandError as error:
-        if error.status == Exit.USAGE_ERROR:  # It does not know the parameter.
-            return None
-        raise
+) -> list[str]:
+    """Return an application's functions in one stage."""
+    functions = service.list_functions(
+        on_unreadable=on_unreadable, third_party_id=tenant_id, application=application
+    )
     return [name_of(function) for function in functions if function["third_party_id"] == tenant_id]
 
 
@@ -75,7 +68,7 @@ class UndeclaredMembers:
         self, applications: Mapping[Path, Sequence[Path]], declared: Collection[str], service: Service
     ) -> None:
         """`applications` has the function folders by their root, and `declared` the functions' full names."""
-        self._service, self._is_supported = service, True
+        self._service = service
         self._removed: dict[str, str] = {}
         """The application of each function that may be pruned."""
         self._skipped: list[str] = []
@@ -87,8 +80,7 @@ class UndeclaredMembers:
             application, names = application_ids.identify(root), []
             for tenant_id in sorted({name.partition("/")[0] for name in declared}):
                 members = list_members(service, tenant_id, application, self._unreadable.add)
-                self._is_supported &= members is not None
-                names += [name for name in members or () if name not in declared]
+                names += [name for name in members if name not in declared]
             if not names:
                 continue
             remaining, is_partial = short_names | list_remaining_names(root, folders), git.is_partial(root)
@@ -133,8 +125,6 @@ class UndeclaredMembers:
                 output.warn(
                     f"{name} is no longer declared, but keeps running; to delete it, deploy with --prune"
                 )
-        if args.prune and not self._is_supported:
-            raise CommandError("the control plane does not support --prune; upgrade it", Exit.UNREACHABLE)
         if args.prune and self._removed and not (args.plan or args.yes or can_prompt(args, output)):
             raise CommandError(
                 "--prune cannot ask for confirmation without a terminal; use --yes\nnothing was deployed",

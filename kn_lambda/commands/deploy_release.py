@@ -299,8 +299,6 @@ class Release:
                 self._output.info(f"release {self._id}")
                 if any(member.current for member in changed):  # A rollback leaves new functions as they are.
                     self._output.info(f"  to undo it: kn-lambda rollback --release {self._id}")
-        elif is_brief and replies and not any("release" in reply for reply in replies):
-            self._output.warn("the control plane does not record releases; upgrade it to roll one back")
 
     def _is_listed(self, changed: list[Member]) -> bool:
         """Return whether the release exists. A concurrent one may have replaced all of its changes."""
@@ -420,6 +418,6 @@ def _is_ready(function: FunctionJson, reply: ReplyJson) -> bool:
 
 
 def _has_open_change(function: FunctionJson | None) -> bool:
-    """Return whether a change waits for a replay test or an approval, which an older plan does not show."""
+    """Return whether a change waits for a replay test or an approval."""
     test = function and function.get("trial")
     return bool(function and (function.get("parked") or (test and test["status"] in ("running", "waiting"))))

@@ -19,6 +19,7 @@ from kn_common.interruptible_waits import wait_for_item
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
 from kn_lambda.config.settings import LOCAL_TENANT, TENANT_VARIABLE, resolve_context, resolve_stage
+from kn_lambda.config.variables import reject_misnamed_variables
 from kn_lambda.dev.client import Target, build_invocation
 from kn_lambda.dev.debugging import Debugger, Terminal
 from kn_lambda.dev.ports import Ports
@@ -73,6 +74,7 @@ def dev(args: Namespace, output: Output) -> int:
 
 def _select_stage(args: Namespace) -> str:
     """Return the stage from the flag, its variable or the context. Raises CommandError."""
+    reject_misnamed_variables(os.environ)
     flags = {"context": args.context, "stage": args.stage}
     try:
         name, context = resolve_context(flags, os.environ)

@@ -20,7 +20,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import require_tenant
 from kn_lambda.terminal.function_labels import add_stage_column, describe_target
 from kn_lambda.terminal.output import Output, format_pairs, sanitize, table
-from kn_lambda.terminal.prompts import can_prompt, confirm
+from kn_lambda.terminal.prompts import confirm
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, status_message
 
 _PATH: Final = "/api/dlq"
@@ -115,7 +115,7 @@ def show(args: Namespace, output: Output) -> None:
 
 
 def replay(args: Namespace, output: Output) -> None:
-    """Replay one dead letter, all of them, or those with a given cause. Prompts on a terminal."""
+    """Replay one dead letter, all of them, or those with a given cause."""
     _require_one_choice(args)
     with connect_service(args) as service:
         letter_id = _announce_selection(service, args, output)
@@ -129,12 +129,6 @@ def replay(args: Namespace, output: Output) -> None:
                 build_path("api", "dlq", "letters", letter_id, "replay"), _queue_parameter(args)
             )
         else:
-            # For backward compatibility, scripts replay all dead letters without confirmation.
-            if not (args.yes or can_prompt(args, output)):
-                output.info(
-                    "there is no terminal to ask for confirmation, so all matching dead letters are replayed"
-                )
-                args.yes = True
             request = _confirm_selection(service, selection, "replay {}", limit, args, output)
             result = _replay_batches(service, request, output)
     failed = [f"{failure['id'][:12]}: {failure['error']}" for failure in result["failures"]]

@@ -169,7 +169,7 @@ def _check_creators(service: Service) -> Iterator[CheckResult]:
 
 
 def _check_unknown_functions(service: Service, namespace: str) -> Iterator[CheckResult]:
-    """Report running functions that are missing from the state. Older versions report none."""
+    """Report running functions that are missing from the state."""
     for function in service.find("/unknown-functions").get("functions", ()):
         labels = f"third-party-id={function['third_party_id']},parser-id={function['parser_id']}"
         yield (
@@ -185,7 +185,7 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
     """Report conditions that need attention. A missing security fix or an unreadable record fails."""
     unreadable: list[str] = []
     for function in all_functions(service, unreadable.append):
-        for condition in conditions.needing_attention(conditions.conditions_of(function)):
+        for condition in conditions.needing_attention(function["status"]["conditions"]):
             ok = False if condition["reason"] in _NEED_REBUILD else None
             yield (
                 "function",
@@ -197,13 +197,11 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
         problem, _, remedy = describe_unreadable([name]).partition("; ")
         yield "function", False, problem, remedy
     status = conditions.environment_status(service)
-    if status is None:
-        return
-    for lagging in status.get("lagging_functions") or ():
+    for lagging in status["lagging_functions"] or ():
         if lagging["error"]:
             details = f"{lagging['function']} keeps the environment's earlier settings: {lagging['error']}"
             yield "function", None, details, _ENV_DOCTOR_HINT
-    for condition in status.get("conditions", ()):
+    for condition in status["conditions"]:
         if condition["reason"] != "FunctionsUnknown":  # These functions are reported individually.
             yield _ENVIRONMENT, None, condition["line"], _remedy(condition)
 

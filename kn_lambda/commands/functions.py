@@ -41,8 +41,7 @@ def list_functions(args: Namespace, output: Output) -> None:
 
     The control plane inspects 50 functions per page in detail. It reports a broken Trigger only after an
     event or `describe` has encountered it. It reports a backlog of more than 100 events, with Triggers only
-    if the stack sets `functionPrometheusUri`. A run that has been waiting for a callback since before 0.2.0
-    appears only in `runs ls`.
+    if the stack sets `functionPrometheusUri`.
     """
     if args.runtime and split_runtime(args.runtime)[0] not in END_OF_LIFE:
         raise CommandError(
@@ -74,12 +73,12 @@ def list_functions(args: Namespace, output: Output) -> None:
         functions = list(islice(matching, limit))
         if next(matching, None):
             output.info(f"the list is truncated at {limit}; use --limit N to list more")
-        reported = conditions.environment_conditions(service) if output.format == TABLE else []
+        reported = conditions.environment_status(service)["conditions"] if output.format == TABLE else []
         environment_conditions = list(scope_conditions(service, reported))
     if output.format == TABLE:  # List the functions that need attention first.
         functions.sort(
             key=lambda entry: _LEVEL_ORDER.get(
-                next((condition["level"] for condition in conditions.conditions_of(entry)), ""),
+                next((condition["level"] for condition in entry["status"]["conditions"]), ""),
                 len(_LEVEL_ORDER),
             )
         )
@@ -114,7 +113,7 @@ def list_functions(args: Namespace, output: Output) -> None:
         *(
             urgent[0]
             for entry in functions
-            if (urgent := conditions.needing_attention(conditions.conditions_of(entry)))
+            if (urgent := conditions.needing_attention(entry["status"]["conditions"]))
         ),
     ]
     suggestions = (command for entry in top_conditions for command in conditions.remedy_commands([entry])[:1])
@@ -149,7 +148,7 @@ def _warn_about_end_of_life(functions: Iterable[FunctionSummaryJson], output: Ou
 
 def _status_message(function: FunctionSummaryJson) -> str:
     """Return a function's most severe condition and the number of other conditions."""
-    lines = [condition["line"] for condition in conditions.conditions_of(function)]
+    lines = [condition["line"] for condition in function["status"]["conditions"]]
     first, *others = lines or [function.get("why") or ""]
     return first + (f" (and {len(others)} more)" if others else "")
 
@@ -164,7 +163,7 @@ def describe(args: Namespace, output: Output) -> int:
             _print_url(service, name, output)
             return Exit.DONE
         for function in _watch_function(service, name, cold_starts="true"):
-            status = conditions.status_of(function)
+            status = function["status"]
             output.result(function, _format_summary(name, function, status, output), [name])
             conditions.print_next_commands(conditions.remedy_commands(status["conditions"]), output)
             if not args.watch:

@@ -147,8 +147,7 @@ class _ReleaseRollback:
         is_incomplete = False
         for change in release["functions"]:
             name, target = f"{release['third_party_id']}/{change['parser_id']}", change["previous_revision"]
-            # An older control plane does not say whether a later change has kept the release's code.
-            is_serving = change.get("serving", change["state"] in ("live", "superseded"))
+            is_serving = change["serving"]
             if name in (*planned, *self._waiting) or not (is_serving or change["state"] == "pending"):
                 continue
             if target is not None:
@@ -187,23 +186,12 @@ class _ReleaseRollback:
         return True
 
     def _check_pending_plans(self, planned: Collection[str]) -> None:
-        """Name the changes that stay pending. An older control plane does not list them as a release."""
-        release, tenant_id = self._release, self._release["third_party_id"]
-        may_be_hidden = self._args.release == LATEST_RELEASE and "serving" not in release["functions"][0]
+        """Name the changes that stay pending."""
+        tenant_id = self._release["third_party_id"]
         for plan in self._service.list_plans(third_party_id=tenant_id):
             if plan["third_party_id"] != tenant_id or plan["type"].endswith(".rollback"):
                 continue
             name, reject = name_of(plan), f"kn-lambda reject {plan['plan_id']}"
-            if (
-                may_be_hidden
-                and plan["type"].endswith(".update")
-                and plan["parked_at"] > release["deployed_at"]
-            ):
-                raise CommandError(
-                    f"a change of {name} is pending approval, and may be a later release\n"
-                    f"  to discard it: {reject}\n"
-                    f"  to undo the last deployed release: kn-lambda rollback --release {release['id']}"
-                )
             if name not in planned:
                 self._output.warn(f"a change of {name} is pending approval\n  to discard it: {reject}")
 
@@ -225,7 +213,6 @@ class _ReleaseRollback:
         return reply
 
     def _send(self, name: str, args: Namespace) -> ReplyJson | None:
-        # A replica of an earlier release ignores `release`, so the event also names the revision.
         data = {"release": self._release["id"], "revision": self._changes[name]["previous_revision"]}
         try:
             return send_change(self._service, "function.rollback", data, args, name)

@@ -2,7 +2,6 @@
 
 import time
 from argparse import Namespace
-from typing import Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
@@ -10,15 +9,7 @@ from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.deployments import rollout
 from kn_lambda.deployments.plans import print_reply, send_change
-from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import folder_of
 from kn_lambda.terminal.output import Output
-
-_RESTART_UNSUPPORTED_ERROR: Final = "spec.source: missing"
-"""Error text from a control plane that does not support `restart`.
-
-The version number does not reveal this.
-"""
 
 
 def restart(args: Namespace, output: Output) -> int:
@@ -44,17 +35,7 @@ def request_restart(service: Service, name: str, args: Namespace) -> ReplyJson:
     """
     tenant, function = name.split("/")
     data = {"metadata": {"namespace": tenant, "name": function}, "restart": True}
-    try:
-        return send_change(service, "function.deploy", data, args, name)
-    except CommandError as error:
-        if _RESTART_UNSUPPORTED_ERROR not in error.message:
-            raise
-        raise CommandError(
-            "the control plane is too old to restart functions; upgrade it, or change an environment "
-            "variable",
-            Exit.UNREACHABLE,
-            f"deploy {folder_of(name)} --name {name} --env restarted_at={int(time.time())}",
-        ) from error
+    return send_change(service, "function.deploy", data, args, name)
 
 
 def wait_for_restart(

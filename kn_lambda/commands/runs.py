@@ -155,11 +155,11 @@ def _fetch_run(service: Service, prefix: str) -> RunDetailsJson:
 
 
 def _fetch_trace(service: Service, run: RunJson, output: Output) -> TraceJson | None:
-    """Return a run's trace, or None if it has none or the control plane is too old to have the route."""
+    """Return a run's trace, or None if it has none."""
     if not run.get("correlation_id"):
         return None
     try:
-        return service.find_as(TraceJson, build_path("runs", run["id"], "trace"), 405) or None
+        return service.find_as(TraceJson, build_path("runs", run["id"], "trace")) or None
     except CommandError as error:  # The run is still worth showing.
         output.info(f"cannot show the trace: {sanitize(error.message)}")
         return None

@@ -1,7 +1,7 @@
 """Stores secret values, and follows the restarts of the functions that use them.
 
 The control plane restarts the functions, and restores the previous values if that fails. The CLI sends the
-restarts itself only if the values bypass that: written to the cluster, or to an older control plane.
+restarts itself only if the values are written to the cluster, which bypasses that.
 """
 
 import contextlib
@@ -86,23 +86,16 @@ def _find_pending(service: Service, secret: FunctionSecret) -> Iterator[Change]:
 def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) -> list[str]:
     """Return the functions that use one of these keys of `owner`'s Secret. Raises CommandError."""
     references = {f"{owner.secret_name}/{key}" for key in keys}
-    # An older control plane omits secret references from the function list, but includes them in a function's
-    # details.
-    details = service.find_function(owner.full_name) if owner.function else None
-    revisions = details["revisions"][:1] if details and details["phase"] != "deleted" else []
-    secrets = (entry for revision in revisions for entry in revision["configuration"].get("secrets", ()))
-    names = [owner.full_name for entry in secrets if f"{entry['secret']}/{entry['key']}" in references]
 
     def require_other_tenant(name: str) -> None:
         if name.startswith(f"{owner.tenant}/"):
             raise CommandError(describe_unreadable([name]), Exit.FAILED)
 
-    names += (
+    return [
         name_of(function)
         for function in all_functions(service, require_other_tenant)
         if references.intersection(function.get("secrets", ()))
-    )
-    return list(dict.fromkeys(names))
+    ]
 
 
 def wait(service: Service, change: Change, deadline: float, output: Output) -> Change:
@@ -117,8 +110,7 @@ def wait(service: Service, change: Change, deadline: float, output: Output) -> C
     try:
         while change["status"] in _IN_PROGRESS and time.monotonic() < deadline:
             time.sleep(_POLL_SECONDS)
-            # During a rolling update, a replica of the previous release does not have the route.
-            change = service.find(build_path("secret-changes", change["id"])) or change
+            change = service.get(build_path("secret-changes", change["id"]))
             if change["status"] == "restoring" and not has_failed:
                 has_failed = True
                 output.info("a restart has failed; restoring the previous value")

@@ -147,7 +147,7 @@ class SmokeTest:
         deadline = time.monotonic() + (0 if is_local else _FIRST_POLICY_CHECK_SECONDS)
         while True:
             status = environment_status(self._service)
-            isolation = status.get("tenant_isolation") if status else None
+            isolation = status.get("tenant_isolation")
             if isolation != UNKNOWN or time.monotonic() >= deadline:
                 break
             time.sleep(_POLL_SECONDS)
@@ -155,7 +155,7 @@ class SmokeTest:
             return ""
         if isolation == ENFORCED:
             return "the cluster enforces the NetworkPolicies that isolate tenants"
-        for condition in status["conditions"] if status else ():
+        for condition in status["conditions"]:
             if condition["reason"] == Reason.NOT_ISOLATED:
                 error = CommandError if condition["level"] == Level.FAILED else NotVerified
                 raise error(condition["line"], hint=condition["note"])

@@ -45,7 +45,7 @@ def list_tenants(args: Namespace, output: Output) -> None:
     rows = [
         (
             tenant["tenant"],
-            *(_format_usage(tenant["quotas"].get(name)) for name in _COLUMNS),
+            *(_format_usage(tenant["quotas"][name]) for name in _COLUMNS),
             _format_state(tenant),
         )
         for tenant in tenants
@@ -99,8 +99,6 @@ def _format_state(tenant: Mapping[str, Any]) -> str:
     return str(tenant.get("state", "active")) + (f" (paused: {summarize_names(paused)})" if paused else "")
 
 
-def _format_usage(usage: Mapping[str, Any] | None) -> str:
-    if usage is None:  # The control plane is older than this quota.
-        return "-"
+def _format_usage(usage: Mapping[str, Any]) -> str:
     used = f"{usage['used']:.10g}"
     return used if usage["limit"] is None else f"{used}/{usage['limit']}"

@@ -24,7 +24,7 @@ def create(args: Namespace, output: Output) -> None:
     permissions = [permission.strip() for permission in args.permissions.split(",")]
     with connect_service(args) as service:
         body = {"name": args.token_name, "rights": permissions, "tenant": _select_scope(args, service)}
-        if args.temporary_only:  # An earlier release rejects the field.
+        if args.temporary_only:
             body["temporary_only"] = True
         if args.ttl is not None:
             body["ttl_seconds"] = _parse_ttl(args.ttl)
@@ -73,8 +73,6 @@ def _find_unapplied_selections(scope: str, settings: Settings) -> Iterator[str]:
 
 
 def _warn_about_new_token(token: Mapping[str, Any], output: Output) -> None:
-    if "temporary_only" not in token:  # An earlier release has neither creators nor that limit.
-        return
     if token["created_by"] == "unnamed":
         output.warn(
             "your token has no name, so the new token stops working when yours gets a new value; add name= "

@@ -115,13 +115,7 @@ def _registry_file(data: Path, state: Path) -> Path:
 
 def _trusted_addresses(state: Path) -> set[Addresses]:
     """Return the addresses of trusted platforms. Their folders may have moved since they registered."""
-    running = state / _RUNNING / "run"
-    # Older versions do not register, so the symlink is trusted instead. It remains if a platform is killed.
-    data_folders = [
-        _CHECKOUT / _DATA,
-        state / "run",
-        *([] if _registry_file(running, state).exists() else [running]),
-    ]
+    data_folders = (_CHECKOUT / _DATA, state / "run")
     files = [
         *(state / _REGISTRY_FOLDER).glob("*.json"),
         *(data_folder / _ADDRESSES for data_folder in data_folders),

@@ -18,12 +18,13 @@ from typing import Any, Final
 from kn_common import textfiles
 from kn_lambda.config import local_platforms
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER, TOKENS
+from kn_lambda.config.variables import PREFIX, reject_misnamed_variables
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
 
 TENANT_VARIABLE: Final = "KN_LAMBDA_TENANT"
 LOCAL_TENANT: Final = "demo"
-_VARIABLES: Final = ("server", "token", "third_party", "stage")
+_VARIABLES: Final = {"server": "SERVER", "token": "TOKEN", "third_party": "TENANT", "stage": "STAGE"}
 _PADDING: Final = string.whitespace + "\N{NO-BREAK SPACE}\N{BYTE ORDER MARK}"
 """What files, editors and the secrets of CI systems add around a token or a URL."""
 
@@ -135,6 +136,7 @@ def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> 
 
     Built-in contexts have no values.
     """
+    reject_misnamed_variables(env)
     config = read_config(config_file(env))
     name = flags.get("context") or env.get("KN_LAMBDA_CONTEXT") or config.get("current") or LOCAL
     contexts = {LOCAL: {}, **config.get("contexts", {})}
@@ -156,8 +158,7 @@ def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], fo
     stage = resolve_stage(flags, env, name, context) if "stage" in flags else ""
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
-        ("environment", {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in _VARIABLES}),
-        ("environment", {"third_party": env.get(TENANT_VARIABLE)}),
+        ("environment", {key: env.get(PREFIX + variable) for key, variable in _VARIABLES.items()}),
     ]
     if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))

@@ -1,7 +1,6 @@
 """Dry runs of commands whose REST endpoint has no dry-run mode.
 
-A control plane ignores unknown parameters, so a `dryRun` parameter would make an older release apply the
-change. These checks use only GET requests. They mirror the preconditions of the endpoints in `service.rest`,
+These checks use only GET requests. They mirror the preconditions of the endpoints in `service.rest`,
 and raise CommandError with the exit code that the real request would produce.
 """
 

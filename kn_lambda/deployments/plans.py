@@ -18,13 +18,13 @@ COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
 """Display labels for plan lines, where they differ from the `about` value in JSON output."""
 _OVERTAKEN: Final = "a newer event ("
-"""In every release, only the message shows that an event was skipped because of its time."""
+"""Only the message shows that an event was skipped because of its time."""
 _MIN_WIDTH: Final = 40
 """Minimum text width, even on a narrower terminal."""
 
 
 def send_change(service: Service, kind: str, data: Any, args: Namespace, name: str = "") -> ReplyJson:
-    """Send a command and return its reply, or its plan with `--plan`. Raises CommandError."""
+    """Send a command and return its reply, or its plan with `--dry-run`. Raises CommandError."""
     payload = data if not args.reason else {**data, "reason": args.reason}
     cloud_event = build_event(
         COMMAND_TYPE_PREFIX + kind,
@@ -43,12 +43,8 @@ def send_change(service: Service, kind: str, data: Any, args: Namespace, name: s
 
 
 def find_effect(plan: ReplyJson) -> Effect:
-    """Return what a planned event changes. For an older control plane, it is inferred from the plan."""
-    routing = plan.get("events", ())  # These lines describe other functions, not changes.
-    summary = [line for line in plan.get("summary", ()) if line["text"] not in routing]
-    return plan.get(
-        "effect", "function" if summary or plan.get("changes") or plan.get("configuration") else "none"
-    )
+    """Return what a planned event changes. The plan of an event for no function does not say."""
+    return plan.get("effect", "none")
 
 
 def list_undone_upgrades(plan: ReplyJson) -> list[str]:
@@ -103,7 +99,7 @@ def show_plan(plan: ReplyJson, output: Output) -> None:
 
 def _format_plan(plan: ReplyJson, output: Output) -> Iterator[str]:
     summary = plan.get("summary")
-    if summary is None:  # Older control planes send no summary.
+    if summary is None:  # The event changes no function.
         yield label_functions(sanitize(plan["message"]))
         return
     if not summary:

@@ -48,11 +48,6 @@ def find_source(service: Service, name: str, stage: str) -> PromotionSource:
     if function is None and (reason := service.explain_token_scope(source_id)):
         raise CommandError(f"cannot promote from the stage {stage}: {reason}", Exit.UNREACHABLE)
     for revision in function["revisions"] if function else ():
-        if "promoted_from" not in revision:
-            raise CommandError(
-                "the control plane does not support --from-stage; upgrade it, or deploy without that flag",
-                Exit.UNREACHABLE,
-            )
         if function and revision["ready_at"] and not (revision["failure"] or revision["abandoned"]):
             return PromotionSource(source_name, function, stage, revision["revision"])
     raise CommandError(f"the function has not run in the stage {stage}; deploy it there first", Exit.UNKNOWN)

@@ -80,8 +80,7 @@ def wait(
             return function
         if condition.reason is Reason.TRIED:
             remedies = "".join(
-                f"\n  to {remedy.label.lower()}: kn-lambda {conditions.use_documented_name(remedy.command)}"
-                for remedy in condition.remedies
+                f"\n  to {remedy.label.lower()}: kn-lambda {remedy.command}" for remedy in condition.remedies
             )
             raise CommandError(
                 f"nothing was rolled out; {condition.note.lower().removesuffix('.')}{remedies}", Exit.WAITS
@@ -145,7 +144,7 @@ def report(name: str, function: FunctionJson, output: Output, seconds: float, sa
     )
     if function["revisions"] and (runtime := function["revisions"][0].get("runtime")):
         output.info(f"  its runtime is {runtime}")
-    current = conditions.status_of(function)["conditions"]
+    current = function["status"]["conditions"]
     promotions = (condition for condition in current if condition["reason"] == "PromotionNeeded")
     commands, url = (
         conditions.remedy_commands(promotions)[:1],
@@ -156,7 +155,7 @@ def report(name: str, function: FunctionJson, output: Output, seconds: float, sa
         output.info(f"  it is {describe_handler(newest)}")
         public, token = newest["configuration"].get("public"), ""
         if public is not None and "public_url" in function:
-            # The field is missing if the control plane is older, or could not read the DomainMapping.
+            # The field is missing if the control plane could not read the DomainMapping.
             is_unchecked = url.startswith("https:") and "address_problem" not in function
             certificate_note = (
                 "; a new address may still be waiting for its certificate" if is_unchecked else ""

@@ -7,7 +7,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
-from automation.specs.manifest import MANIFESTS, Manifest, describe_ignored_keys
+from automation.specs.manifest import MANIFESTS, Manifest
 from automation.specs.overrides import apply_override
 from automation.specs.variables import choose_secrets, expand_secrets, variables_of
 from components.stages import PRODUCTION
@@ -135,7 +135,6 @@ def find_warnings(folder: Path, stage: str = "", function: str = "") -> list[str
     """Return warnings about ignored files, placeholders and stages. Raises CommandError."""
     warnings = list(_misnamed_files(folder))
     if manifest := load_manifest(folder, stage, function):
-        warnings += describe_ignored_keys(manifest)
         warnings += _placeholders(manifest, "", manifest.document)
         warnings += _stage_warnings(manifest) if manifest.overrides or manifest.functions else ()
     return warnings

@@ -391,8 +391,6 @@ class Client:
             found = self._transport.get(
                 function_path(function), deployment=event_id, wait=seconds, **RECORD_ONLY
             )
-            if "deployment" not in found:
-                raise Pending("a control plane older than 0.4 reports no outcome; upgrade it", id=event_id)
             state, message = found["deployment"]["state"], found["deployment"]["message"]
             if state == "ready":
                 url, notes = found.get("public_url") or found["url"], tuple(reply.get("notes", ()))

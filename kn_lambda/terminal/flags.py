@@ -10,7 +10,6 @@ from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.errors import CommandError, Exit
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from typing import Any, NoReturn
 
     Flag = tuple[tuple[str, ...], dict[str, Any]]
@@ -45,17 +44,13 @@ def parse_assignment(text: str) -> tuple[str, str]:
     key, separator, value = text.partition("=")
     if not (key and separator):
         raise argparse.ArgumentTypeError(
-            f"invalid value {text!r}; use KEY=VALUE, such as tenantIsolation=true"
+            f"invalid value {text!r}; use KEY=VALUE, such as functionTmpMib=1024"
         )
     return key, value
 
 
 def _dry_run(text: str) -> Flag:
-    return _switch("--dry-run --plan", text, dest="plan")
-
-
-def _tenant(text: str) -> Flag:
-    return _flag("--tenant --third-party", text, "TENANT", dest="third_party")
+    return _switch("--dry-run", text, dest="plan")
 
 
 def _parse_tenant(text: str) -> str:
@@ -64,20 +59,12 @@ def _parse_tenant(text: str) -> str:
     return text
 
 
-def _strict_tenant(text: str) -> Flag:
-    """Define `--tenant` so that it rejects an empty value. Commands that have always accepted one warn."""
-    return _flag("--tenant --third-party", text, "TENANT", None, dest="third_party", type=_parse_tenant)
+def _tenant(text: str) -> Flag:
+    return _flag("--tenant", text, "TENANT", None, dest="third_party", type=_parse_tenant)
 
 
 def _stage(text: str) -> Flag:
     return _flag("--stage", text, "NAME", default=None)
-
-
-def _parse_template(name: str) -> str:
-    """Return the documented name of a template, so that argparse also accepts its former name."""
-    from service.console.starter_code import resolve_template_name
-
-    return resolve_template_name(name)
 
 
 def _parse_state(name: str) -> str:
@@ -174,7 +161,7 @@ _SPEC = (
         "--name",
         "the function name, or one of `functions` in function.yaml (default: its name, or the folder's)",
     ),
-    _strict_tenant("the function's tenant (default: the tenant in function.yaml, or of the context)"),
+    _tenant("the function's tenant (default: the tenant in function.yaml, or of the context)"),
     _flag(
         "--env",
         "set an environment variable; other variables are unchanged",
@@ -211,21 +198,19 @@ _SPEC = (
     _switch("--force", "build even if the code is unchanged"),
     _switch("--no-cache", "like --force, but also install the packages again instead of using cached layers"),
     _switch(
-        "--replay-test --try",
+        "--replay-test",
         "replay recent invocations against the new code first, and roll out only if all responses match",
         dest="tries",
     ),
 )
 _TTL = _flag("--ttl", "make the stage temporary: delete it after this time, such as 3d", "TIME", default=None)
 _STAGE = _stage("the stage, such as staging (default: the context's stage, or production)")
-_TENANT = _strict_tenant("the tenant, if the function's name has none (default: the context's tenant)")
-_LISTED_TENANT = _strict_tenant(
-    "the tenant (default: the context's for a function or a stage, otherwise all)"
-)
+_TENANT = _tenant("the tenant, if the function's name has none (default: the context's tenant)")
+_LISTED_TENANT = _tenant("the tenant (default: the context's for a function or a stage, otherwise all)")
 _EXPECTED_STAGE = _stage("warn if the ID belongs to another stage; an ID is found in any stage")
 _UNUSED_STAGE = _stage("the stage for suggested commands; an ID is found in any stage")
 _DLQ_SCOPE = (
-    _strict_tenant("select only this tenant's dead letters in one stage, which is production by default"),
+    _tenant("select only this tenant's dead letters in one stage, which is production by default"),
     _stage(
         "select only this stage of the tenant (default: the context's stage; without a stage or --tenant, "
         "all stages of all tenants that the token can access)"
@@ -261,7 +246,6 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "http (HTTP endpoint), cron (scheduled), workflow (durable), mcp (MCP server) or mcp-gateway "
             "(functions as MCP tools)",
             "TEMPLATE",
-            type=_parse_template,
             choices=("call", "event", "http", "cron", "workflow", "mcp", "mcp-gateway"),
             default="call",
         ),
@@ -431,7 +415,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
         _switch("--all", "send all traffic to the canary and skip the remaining steps"),
         _flag(
-            "--replay-test --trial",
+            "--replay-test",
             "roll out the build that this replay test is blocking",
             "ID",
             dest="trial",
@@ -537,7 +521,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "token create": (
         _positional("token_name", "a name for the token, such as ci", "NAME"),
         _flag(
-            "--permissions --rights",
+            "--permissions",
             "comma-separated permissions: read, operate, data, deploy, approve or tokens (default: read)",
             "LIST",
             default="read",
@@ -649,7 +633,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "context use": (_CONTEXT, _CONFIG_DRY_RUN),
     "context set": (
         _CONTEXT,
-        _tenant("the default tenant, for function names that do not include one"),
+        _flag(
+            "--tenant",
+            "the default tenant, for function names that do not include one",
+            "TENANT",
+            dest="third_party",
+        ),
         _flag("--stage", "the default stage; production restores the default", "NAME", default=None),
         _flag("--kube-context", "connect through this kubeconfig context", "NAME"),
         _flag("--namespace", "the control plane's namespace in that cluster", "NAME"),
@@ -666,11 +655,11 @@ _SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
     **dict.fromkeys(("reject", "runs cancel", "runs callback"), (_EXPECTED_STAGE,)),
     **dict.fromkeys(("runs show", "runs logs", "dlq show"), (_UNUSED_STAGE,)),
     **dict.fromkeys(("dev", "doctor"), (_STAGE,)),
-    "releases": (_strict_tenant("the tenant (default: the context's tenant)"), _STAGE),
-    "upgrade": (_strict_tenant("upgrade only the functions of this tenant (default: all tenants)"), _STAGE),
-    "send": (_strict_tenant("the tenant of the event (default: the context's tenant)"), _STAGE),
+    "releases": (_tenant("the tenant (default: the context's tenant)"), _STAGE),
+    "upgrade": (_tenant("upgrade only the functions of this tenant (default: all tenants)"), _STAGE),
+    "send": (_tenant("the tenant of the event (default: the context's tenant)"), _STAGE),
     "approve": (
-        _strict_tenant("list only the plans of this tenant (default: all tenants)"),
+        _tenant("list only the plans of this tenant (default: all tenants)"),
         _stage("list only the plans of this stage (default: the context's stage, or all stages)"),
     ),
     "logs": (
@@ -769,8 +758,6 @@ _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _FLAG_TYPO_RATIO = 0.7
 _STAGE_NAMES = ("production", "staging")
 """Stages that other tools select with a flag of their own, such as `--prod`."""
-_RENAMED_FLAGS = ("--permissions", "--replay-test")
-"""Flags that cannot be combined with their alias. Scripts may rely on combining older pairs of names."""
 _TOKEN_COMMANDS = ("login", "context set")
 KEY_ONLY_MESSAGE = (
     "pass only the key, not the value: arguments are visible to other users and are saved in the "
@@ -827,16 +814,6 @@ class Parser(argparse.ArgumentParser):
             return f"; did you mean --{matches[0]}?"
         stage = name if name in _STAGE_NAMES else find_similar(name, _STAGE_NAMES)
         return f"; did you mean --stage {stage}?" if stage and "stage" in known else ""
-
-
-def reject_both_names(command: str, arguments: Sequence[str]) -> None:
-    """Raise CommandError if the arguments have a renamed flag under both of its names."""
-    typed = {word.partition("=")[0] for word in arguments}
-    for names, _ in FLAGS.get(command, ()):
-        if names[0] in _RENAMED_FLAGS and typed.issuperset(names):
-            raise CommandError(
-                f"{names[1]} is another name for {names[0]}; remove one of them", Exit.USAGE_ERROR
-            )
 
 
 def parse_duration(text: str) -> float:

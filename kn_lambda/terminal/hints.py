@@ -11,11 +11,11 @@ from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
 
 from components import stages
-from kn_lambda.command_list import ALIASES, COMMANDS, FORMER_COMMANDS, STAGE_COMMANDS
+from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.terminal.flags import Option, list_options
 
 NAME: Final = "kn-lambda"
-_COMMAND_PATTERN: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
+_COMMAND_PATTERN: Final = "|".join(sorted([*COMMANDS, "--help"], key=len, reverse=True))
 _HINT: Final = re.compile(
     rf"(?<![\w/.-]){NAME} ({_COMMAND_PATTERN})(?![\w-])((?:(?!{NAME} |[,;] | && )[^`\n])*)"
 )
@@ -87,9 +87,7 @@ def find_commands(text: str) -> Iterator[range]:
 
 
 def _rewrite(hint: re.Match[str]) -> str:
-    typed_command, arguments = hint.groups()
-    group, space, subcommand = typed_command.partition(" ")
-    command = ALIASES.get(group, group) + space + subcommand
+    command, arguments = hint.groups()
     accepted = {} if "--help" in arguments else list_options(command)
     values = _inherit_options(command, arguments)
     full_name = _find_full_name(command, arguments)
@@ -107,7 +105,7 @@ def _rewrite(hint: re.Match[str]) -> str:
         if name in accepted and words.isdisjoint(accepted[name].names)
         for word in _format_option(accepted[name], value)
     )
-    return " ".join([program_name(sys.argv[0]), typed_command, *flags]) + arguments
+    return " ".join([program_name(sys.argv[0]), command, *flags]) + arguments
 
 
 def _inherit_options(command: str, arguments: str) -> dict[str, Any]:

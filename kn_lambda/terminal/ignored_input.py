@@ -3,16 +3,12 @@
 import re
 from argparse import ArgumentParser
 from collections.abc import Iterator, Mapping, Sequence
-from difflib import get_close_matches
 from typing import Any, Final
 
+from kn_lambda.config.variables import NAMES, PREFIX, SYNONYMS
 from kn_lambda.terminal.flags import list_options
 
-_PREFIX: Final = "KN_LAMBDA_"
-_VARIABLES: Final = ("SERVER", "TOKEN", "TENANT", "THIRD_PARTY", "CONTEXT", "STAGE")
-_SYNONYMS: Final = {"URL": "SERVER", "API_TOKEN": "TOKEN", "ENV": "STAGE", "ENVIRONMENT": "STAGE"}
 _MISSPELLED_PREFIX: Final = re.compile(r"KN(?:ATIVE)?_?(?:LAMBDA_?)?(\w+)")
-_TYPO_RATIO: Final = 0.75
 _TARGET_FLAGS: Final = (
     "--stage",
     "--tenant",
@@ -53,33 +49,24 @@ def find_repeated_flags(command: str, arguments: Sequence[str]) -> Iterator[str]
 
 
 def find_ignored_variables(env: Mapping[str, str]) -> Iterator[str]:
-    """Yield a warning for each variable that is empty, misspelled or contradicted by another one."""
-    values = {name.removeprefix(_PREFIX): value for name, value in env.items() if name.startswith(_PREFIX)}
-    for name, value in sorted(values.items()):
-        if name not in _VARIABLES:
-            meant = _SYNONYMS.get(name) or "".join(
-                get_close_matches(name.upper(), _VARIABLES, 1, _TYPO_RATIO)
-            )
-            if meant and meant not in values:
-                yield f"{_PREFIX}{name} is ignored; did you mean {_PREFIX}{meant}?"
-        elif not value.strip() and name != "STAGE":  # An empty stage is an error.
-            yield f"{_PREFIX}{name} is empty and is ignored"
-    for name in sorted(env):
-        if not name.startswith(_PREFIX) and (match := _MISSPELLED_PREFIX.fullmatch(name.upper())):
-            meant = _SYNONYMS.get(match[1], match[1])
-            if meant in _VARIABLES and meant not in values:
-                yield f"{name} is ignored; did you mean {_PREFIX}{meant}?"
-    if values.get("TENANT") and values.get("THIRD_PARTY") not in (None, "", values["TENANT"]):
-        yield f"{_PREFIX}TENANT is ignored, because {_PREFIX}THIRD_PARTY names another tenant"
+    """Yield a warning for each variable that is empty, or whose prefix may be misspelled."""
+    for name, value in sorted(env.items()):
+        if name.startswith(PREFIX):
+            setting = name.removeprefix(PREFIX)
+            if setting in NAMES and not value.strip() and setting != "STAGE":  # An empty stage is an error.
+                yield f"{name} is empty and is ignored"
+        elif match := _MISSPELLED_PREFIX.fullmatch(name.upper()):  # It may belong to another program.
+            meant = SYNONYMS.get(match[1], match[1])
+            if meant in NAMES and PREFIX + meant not in env:
+                yield f"{name} is ignored; did you mean {PREFIX}{meant}?"
 
 
 def find_overridden_context(
     name: str, context: Mapping[str, Any], env: Mapping[str, str], flags: Mapping[str, Any]
 ) -> Iterator[str]:
     """Yield a warning for each variable that takes a command away from the context in `--context`."""
-    tenant_variable = "THIRD_PARTY" if env.get(f"{_PREFIX}THIRD_PARTY") else "TENANT"
-    for key, variable in (("server", "SERVER"), ("third_party", tenant_variable), ("stage", "STAGE")):
-        value = env.get(_PREFIX + variable, "").strip().rstrip("/")
+    for key, variable in (("server", "SERVER"), ("third_party", "TENANT"), ("stage", "STAGE")):
+        value = env.get(PREFIX + variable, "").strip().rstrip("/")
         # Every context has a control plane, even if it has no URL.
         if value and not flags.get(key) and (key in context or key == "server") and value != context.get(key):
-            yield f"{_PREFIX}{variable} takes precedence over --context {name}"
+            yield f"{PREFIX}{variable} takes precedence over --context {name}"

@@ -148,7 +148,6 @@ _ENVIRONMENT.filters.update(
     command_line=format_command,
     label=stages.format_name,
     term=texts.display_term,
-    modernized=texts.modernize_command,
     quoted=shlex.quote,
     tuple=tuple,
     numbered=diff_lines.number_lines,

@@ -54,8 +54,6 @@ TEMPLATES: Final[Mapping[str, Template]] = {
         Template("workflow", "Workflow", "Runs durable steps", lacks=("go",)),
     )
 }
-TEMPLATE_ALIASES: Final[Mapping[str, str]] = {"request": "http", "clock": "cron", "steps": "workflow"}
-"""Former template names, which are still accepted."""
 LANGUAGES: Final[Mapping[str, Language]] = {
     one.name: one
     for one in (
@@ -93,14 +91,8 @@ class Starter:
         return dict(yaml.load(text, yaml.BaseLoader)["spec"])  # noqa: S506 - reads texts only, so `on` is no boolean
 
 
-def resolve_template_name(name: str) -> str:
-    """Return the documented name for a template alias. Any other name is returned unchanged."""
-    return TEMPLATE_ALIASES.get(name, name)
-
-
 def load_starter(template: str, language: str) -> Starter:
     """Return a template in a language. Raises LookupError, which lists the allowed values."""
-    template = resolve_template_name(template)
     if template not in TEMPLATES:
         raise LookupError(f"unknown template {template!r}; allowed: {', '.join(TEMPLATES)}")
     allowed = [name for name in LANGUAGES if name not in TEMPLATES[template].lacks]

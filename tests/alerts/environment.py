@@ -111,7 +111,7 @@ class Environment:
             "KUBECONFIG": self._server.kubeconfig,
             "KN_LAMBDA_SERVER": self.platform.relay.target,
             "KN_LAMBDA_TOKEN": DEPLOYER,
-            "KN_LAMBDA_THIRD_PARTY": TENANT,
+            "KN_LAMBDA_TENANT": TENANT,
         }
         return runbook.run_in_shell(command, self.folder, variables)
 

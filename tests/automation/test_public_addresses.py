@@ -104,7 +104,7 @@ async def list_statuses(world):
     return {one["parser_id"]: one["status"] for one in page.functions}
 
 
-@cases((1, "ready", "waits", "get tp1/p1 --watch"), (11, "failing", "failed", "env doctor"))
+@cases((1, "ready", "waits", "describe tp1/p1 --watch"), (11, "failing", "failed", "env doctor"))
 async def test_missing_certificate_does_not_fail_rollout(minutes, state, level, command, world):
     publish(world, "downgraded")
     world.clock.now = NOW + datetime.timedelta(minutes=minutes)

@@ -20,6 +20,6 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
 
     ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
     world.automation.process_observation(world.function, ended)
-    assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --try"
+    assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --replay-test"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"
     assert world.recorded.replay_test.is_running

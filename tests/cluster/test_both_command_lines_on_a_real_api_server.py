@@ -3,7 +3,6 @@
 Each adopts the other's deployment without changes. Both preview a change the same way.
 """
 
-import contextlib
 import json
 import os
 import shutil
@@ -90,15 +89,6 @@ def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
     }
 
 
-@contextlib.contextmanager
-def use_released_resources(checkout: Checkout) -> Iterator[None]:
-    """Make the project register its resources as release 0.2.0 did."""
-    module = Path("components", "sdk_resources.py")
-    shutil.copy(ROOT / "tests" / "components" / "released_resources.py", checkout.folder / module)
-    yield
-    shutil.copy(ROOT / module, checkout.folder / module)
-
-
 def identities(exported: str) -> list[str]:
     """The stack's resources as the golden lists have them."""
     rows = []
@@ -136,13 +126,7 @@ ELSEWHERE = {
 def test_stacks_are_interchangeable_between_clis(
     checkout: Checkout, server: Server, first: tuple[str, ...], second: tuple[str, ...]
 ) -> None:
-    if first == OURS:
-        # This case starts from an existing stack, whose resources were not `pulumi_kubernetes` classes.
-        with use_released_resources(checkout):
-            checkout.ok(OURS, "up", "-s", "dev", "--yes", "--skip-preview")
-        checkout.ok(OURS, "preview", "-s", "dev", "--expect-no-changes")
-    else:
-        checkout.ok(CLI, "up", "-s", "dev", "--yes", "--skip-preview")
+    checkout.ok(first, "up", "-s", "dev", "--yes", "--skip-preview")
 
     exported = checkout.ok(second, "stack", "export", "-s", "dev")
     checkout.ok(second, "preview", "-s", "dev", "--expect-no-changes")

@@ -38,7 +38,6 @@ def service_pod(namespace: str) -> Manifest:
         context_bucket="contexts",
         state_url="s3://states",
         variables={"KANIKO_IMAGE": "registry.test/kaniko:1"},
-        region="us-west-2",
     )
     template = service.deployment(args)["spec"]["template"]
     return pod(namespace, "service", template["metadata"]["labels"], template["spec"])

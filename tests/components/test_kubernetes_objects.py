@@ -1,7 +1,5 @@
 """Tests that manifests become `pulumi_kubernetes` resources, with the same types and inputs as before."""
 
-import runpy
-
 import pulumi
 import pytest
 from pulumi_kubernetes.apiextensions import CustomResource
@@ -9,14 +7,11 @@ from pulumi_kubernetes.apps.v1 import Deployment
 from pulumi_kubernetes.core.v1 import ConfigMap, Secret, ServiceAccount
 from pulumi_kubernetes.rbac.v1 import Role
 
-from components import kubernetes_objects, network
-from components.build import BuildComponent
 from components.declarations import type_token
 from components.function import FunctionComponent
 from components.kubernetes_objects import kubernetes_object, version
-from tests.components import released_resources
-from tests.components.examples import ACCOUNT, BUILD, FUNCTION, SHARED
-from tests.components.pulumi_mocks import ROOT, configured, declare, environment
+from tests.components.examples import FUNCTION
+from tests.components.pulumi_mocks import declare
 
 META = {"name": "one", "namespace": "ns"}
 POD = {"containers": [{"name": "c", "image": "i", "securityContext": {"runAsNonRoot": True}}]}
@@ -91,31 +86,3 @@ def summarize(declared):
         name: [declared.depends_on(name), *(getattr(request, field) for field in fields)]
         for name, request in declared.requests.items()
     }
-
-
-def use_released_resources(monkeypatch):
-    monkeypatch.setattr(kubernetes_objects, "create_resource", released_resources.create_resource)
-    monkeypatch.setattr(network, "read_service_spec", released_resources.read_service_spec)
-
-
-@pytest.mark.parametrize("keys", SHARED)
-def test_platform_registers_as_released(keys, monkeypatch):
-    current = environment(**keys)
-    use_released_resources(monkeypatch)
-    config = {"environment": "dev", "awsAccountId": ACCOUNT, **keys}
-    config["environment"] = config.pop("name", config["environment"])
-
-    released = configured(lambda: runpy.run_path(str(ROOT / "__main__.py"), run_name="__main__"), config)
-
-    assert summarize(current) == summarize(released)
-
-
-def test_function_stack_registers_as_released(monkeypatch):
-    def program():
-        BuildComponent("build", BUILD)
-        FunctionComponent("function", FUNCTION)
-
-    current = declare(program)
-    use_released_resources(monkeypatch)
-
-    assert summarize(current) == summarize(declare(program))

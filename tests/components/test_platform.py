@@ -9,7 +9,6 @@ import sys
 
 import pytest
 
-from components import compat
 from components.settings import ENVIRONMENTS, SettingsError
 from tests.components.examples import ACCOUNT, ECR, ELSEWHERE, PROVIDER, ROLE, UNWATCHED
 from tests.components.manifest_assertions import that
@@ -220,30 +219,3 @@ def test_import_has_no_network_or_cloud_sdks():
     spent, loaded = json.loads(ended.stdout)
     assert not {"boto3", "kubernetes", "pulumi_aws"} & set(loaded)
     assert spent < 2.5, "CPU time in imports of Pulumi's SDK, as seconds depend on the machine; usual is 1.8"
-
-
-@pytest.mark.parametrize("name", compat.MODULES)
-def test_legacy_modules_import_and_report_missing_names(name):
-    with pytest.raises(AttributeError, match=f"'components.{name}' has no attribute 'absent'"):
-        _ = importlib.import_module(f"components.{name}").absent
-
-
-@pytest.mark.parametrize("path", compat.NAMES)
-def test_renamed_legacy_attributes_resolve(path):
-    module, _, name = path.rpartition(".")
-    assert hasattr(importlib.import_module(f"components.{module}"), name)
-
-
-def test_legacy_names_alias_current_objects():
-    from components.backing import Backing
-    from components.capacity import EXECUTOR
-    from components.drift import KINDS
-
-    from components.dependencies import Dependencies
-    from components.manifests.build_args import EXECUTOR_COMPUTE
-    from components.settings.drift import REPAIRABLE_KINDS
-
-    finders = len(sys.meta_path)
-    compat.install()  # as by a program that is run again
-    assert (Backing, EXECUTOR, KINDS) == (Dependencies, EXECUTOR_COMPUTE, REPAIRABLE_KINDS)
-    assert (len(sys.meta_path), importlib.util.find_spec("backing")) == (finders, None)

@@ -224,7 +224,7 @@ def on_a_cluster(tmp_path):
         stack.providers.close()
 
 
-NAMES = "image broker_name registry repository cache_repository source_bucket context_bucket state_url region"
+NAMES = "image broker_name registry repository cache_repository source_bucket context_bucket state_url"
 
 
 def service(passphrase, key, tokens):

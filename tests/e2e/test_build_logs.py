@@ -77,7 +77,7 @@ async def test_failed_build_log_outlives_pod(parser, client, reader, kn):
 
     with pytest.raises(DeployFailed, match=r"(?s)dependency_install.*Invalid requirement"):
         await parser.write(HELLO, NO_PACKAGE).deployment().deploy()
-    await kn.wait_for_output(f"the last build failed: …{NO_PACKAGE}", f"get {parser.id}")
+    await kn.wait_for_output(f"the last build failed: …{NO_PACKAGE}", f"describe {parser.id}")
     await eventually_async(gone)
 
     _, listing = await reader.json(f"/builds?third_party_id={TENANT}&parser_id={parser.id}&status=failed")

@@ -39,7 +39,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     await kn("plan first --expect-no-changes")
 
     assert (await kn("diff first")).out == containing("Howdy…MODE")
-    plan = (await kn("rollback first --plan")).out
+    plan = (await kn("rollback first --dry-run")).out
     assert re.search(r"^rollback +revision 1, deployed \S+ \S+ UTC by local$", plan, re.MULTILINE)
     assert "1 file, +1 \N{MINUS SIGN}1: handler.py" in plan
     await kn("rollback first")
@@ -85,7 +85,7 @@ async def test_function_gets_sibling_packages_secrets_and_bytes(kn, session):
 
     assert json.loads((await kn("invoke orders @photo")).out) == ["hunter2", "bytes", 256]
     assert "is already up to date" in (await kn("deploy apps/orders")).err
-    output = (await kn("get orders -o json")).out + (await kn("history orders -o json")).out
+    output = (await kn("describe orders -o json")).out + (await kn("history orders -o json")).out
     assert "hunter2" not in output + (session.data / "service.log").read_text()
 
 

@@ -45,7 +45,7 @@ async def test_second_subscriber_is_announced_and_is_no_change(kn, tmp_path):
     )
     await kn("deploy post")
     assert "letter.sent also triggers demo/post\n" in (await kn("deploy poster")).err
-    assert "planned" not in (await kn("deploy . --changed --plan")).out
+    assert "planned" not in (await kn("deploy . --changed --dry-run")).out
     (tmp_path / "post/function.yaml").write_text("spec: {on: [letter.sent, letter.lost]}")
-    assert (await kn("deploy . --changed --plan")).out.count("planned") == 1
+    assert (await kn("deploy . --changed --dry-run")).out.count("planned") == 1
     assert (await kn("delete post poster --yes")).err == containing("demo/post\n…demo/poster\n")

@@ -64,7 +64,7 @@ async def test_printed_data_becomes_no_record_and_passes_no_replay_test(kn, tmp_
     assert not any(run["event"]["id"].startswith("forged") for run in runs)
 
     (folder / "parser.py").write_text(CODE % 3)
-    result = await kn("deploy prints --try", Exit.WAITS)
+    result = await kn("deploy prints --replay-test", Exit.WAITS)
     assert "of the last 4 invocations" in result.out + result.err
     assert "3 differ (total)" in result.out + result.err
     await kn("delete prints --yes")

@@ -34,7 +34,7 @@ async def test_server_in_a_dockerfile_is_public_with_a_token(kn, session, http, 
 
     assert [await status(), await status(Authorization=f"Bearer {TOKEN}")] == [401, 200]
     await kn.wait_for_output("GET /", "runs ls proxied --all")
-    assert json.loads((await kn("get proxied -o json")).out)["revisions"][0]["protocol"] == "http"
+    assert json.loads((await kn("describe proxied -o json")).out)["revisions"][0]["protocol"] == "http"
     await kn("delete proxied --yes")
 
 

@@ -30,7 +30,7 @@ async def test_public_access_follows_function_yaml(kn, session, http, tmp_path):
     url = (await deploy("{public: true}"))[1].strip()
     host = urlsplit(url).netloc
     assert host == f"demo-site.localhost:{urlsplit(session.addresses.gateway).port}"
-    assert json.loads((await kn("get site -o json"))[1])["public_url"] == url
+    assert json.loads((await kn("describe site -o json"))[1])["public_url"] == url
     assert [await status(), await status("/_knative-lambda/metrics")] == [200, 403]
     assert await status(**{"Ce-Type": "t", "Connection": "X-Forwarded-For, Host"}) == 403
 
@@ -71,7 +71,7 @@ async def test_only_wrapped_image_gets_public_traffic(kn, session, http, tmp_pat
         for path, text in files.items():
             (folder / path).write_text(text)
         await kn(f"deploy {name}")
-        return json.loads((await kn(f"get {name} -o json"))[1])["revisions"][0]["image_uri"]
+        return json.loads((await kn(f"describe {name} -o json"))[1])["revisions"][0]["image_uri"]
 
     async def publish(image, status):
         spec = {"env": {"TOKEN": TOKEN}, "http": {"public": True, "tokenFrom": "TOKEN"}}

@@ -1,4 +1,4 @@
-"""Tests `deploy --try` on the local platform."""
+"""Tests `deploy --replay-test` on the local platform."""
 
 import asyncio
 import json
@@ -46,10 +46,10 @@ def run_scenario(terminal, addresses, folder):
         replay_code_with_side_effects(kn, folder / "tried", bank.server_address, str(file), eventually)
         assert (bank.asked, file.read_text()) == ([], "mine")
 
-    (call,) = kn("trial", "tried", "-o", "name")[1].split()
+    (call,) = kn("replay-test", "tried", "-o", "name")[1].split()
     assert 'data {"price": 7}\nresult {"total": 14, "effects": []}' in kn("runs", "show", call[:8])[1]
     for words in (
-        ("trial", "tried"),
+        ("replay-test", "tried"),
         ("runs", "show", call),
         ("runs", "ls", "tried", "--all"),
         ("logs", "tried"),
@@ -65,9 +65,9 @@ def run_scenario(terminal, addresses, folder):
             with urlopen(Request(address, headers={"Authorization": f"Bearer {token}"})) as response:
                 assert bool(re.search(b"price|instead", response.read())) == sees_data, page
 
-    replay_test = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
-    assert kn("promote", "tried", "--trial", replay_test)[0] == Exit.DONE
-    assert json.loads(kn("get", "tried", "-o", "json")[1])["revision"] == 2
+    replay_test = json.loads(kn("replay-test", "tried", "-o", "json")[1])["id"]
+    assert kn("promote", "tried", "--replay-test", replay_test)[0] == Exit.DONE
+    assert json.loads(kn("describe", "tried", "-o", "json")[1])["revision"] == 2
 
 
 @pytest.mark.long

@@ -30,7 +30,7 @@ async def test_rotated_token_applies_without_build(kn, session, http, tmp_path):
         return codes
 
     assert "secret set demo/guarded TOKEN" in (await kn("deploy guarded --secret TOKEN", Exit.FAILED)).err
-    await kn("get guarded", Exit.UNKNOWN)
+    await kn("describe guarded", Exit.UNKNOWN)
     await kn("secret set guarded TOKEN", keys=OLD.encode())
     host = urlsplit((await kn("deploy guarded --secret TOKEN")).out.strip()).netloc
     await kn("deploy consumer --secret TOKEN=function-demo-guarded/TOKEN")
@@ -51,7 +51,7 @@ async def test_rotated_token_applies_without_build(kn, session, http, tmp_path):
 
     await kn("rollback guarded 1")
     assert await statuses() == [401, 200]
-    described = json.loads((await kn("get guarded -o json")).out)
+    described = json.loads((await kn("describe guarded -o json")).out)
     assert len({one["build_id"] for one in described["revisions"]}) == 1
     assert described["address_problem"] is None
     await kn("delete guarded consumer --yes")

@@ -73,7 +73,7 @@ async def session(tmp_path_factory):
 async def test_serves_files_and_sees_client(kn, session, tmp_path, files, pages):
     write(tmp_path / "shop", files)
     await kn("deploy shop")
-    headers = {"Host": urlsplit(json.loads((await kn("get shop -o json")).out)["url"]).netloc, **FORGED}
+    headers = {"Host": urlsplit(json.loads((await kn("describe shop -o json")).out)["url"]).netloc, **FORGED}
     connector = aiohttp.TCPConnector(local_addr=("127.0.0.7", 0))
     async with aiohttp.ClientSession(session.addresses.gateway, connector=connector, headers=headers) as http:
         for path, text in {**pages, "/client": "127.0.0.7"}.items():

@@ -10,10 +10,9 @@ def lagging(count, error=None):
     return {"lagging_functions": [{"function": f"acme/f{number}", "error": error} for number in range(count)]}
 
 
-@pytest.mark.parametrize("status", [lagging(0), {"conditions": []}], ids=["none lags", "older control plane"])
-def test_prints_nothing_without_lagging_functions(status):
+def test_prints_nothing_without_lagging_functions():
     calls = []
-    wait_for_functions(lambda: status, calls.append, calls.append)
+    wait_for_functions(lambda: lagging(0), calls.append, calls.append)
     assert calls == []
 
 

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import pytest
 
+from automation.functions.status import status_of
 from kn_lambda.config import local_platforms
 from kn_lambda.errors import CommandError
 from kn_lambda.main import _resolve_command, main
@@ -72,6 +73,11 @@ def serving(port=0):
 
 def json_response(code=200, headers=None, /, **body):
     return code, headers or {}, json.dumps(body).encode()
+
+
+def with_status(description):
+    """Return a function's description as the API does, with the status that follows from it."""
+    return description | {"status": status_of(description).as_json()}
 
 
 def page(kind, items, after=None):

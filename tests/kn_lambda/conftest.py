@@ -51,7 +51,7 @@ def server(listening, home, clock, monkeypatch):
     monkeypatch.setattr(targets, "_look_up", lambda *arguments, **query: {})
     monkeypatch.setattr(client.Service, "has_revision", lambda service, name: False)
     monkeypatch.setenv("KN_LAMBDA_SERVER", listening.url)
-    monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
+    monkeypatch.setenv("KN_LAMBDA_TENANT", "shop")
     return listening
 
 

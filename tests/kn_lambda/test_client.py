@@ -56,11 +56,11 @@ def test_explains_error_responses_without_retry(found, status, reported, cli, se
 
 
 REMOTE_COMMANDS = (
-    "ls, get f, history f, events f, why f, diff f, trial f, logs f, logs --correlation c, invoke f, "
+    "ls, describe f, history f, events f, why f, diff f, replay-test f, logs f, logs --correlation c, invoke f, "
     "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
     "rollback f, delete f --yes, build ls, build logs build-1, build cancel f, runs ls, runs show r, "
-    "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dead ls, dead show l, "
-    "dead purge --yes, env restore"
+    "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dlq ls, dlq show l, "
+    "dlq purge --yes, env restore"
 )
 
 
@@ -265,23 +265,6 @@ def test_tunnel_retries_reconnects_and_closes(kubectl, here):
     assert messages[0] == "the control plane is starting; retrying for 60 s"
     assert messages[1].endswith("is restarting: a warning error: lost connection to pod")
     assert service._tunnel._process.poll() is not None
-
-
-@pytest.mark.parametrize(
-    "error",
-    [
-        "Service knative-lambda-builder does not have a service port 8083",
-        "Pod 'knative-lambda-builder-1' does not have a named port 'api'",
-    ],
-)
-def test_tunnel_falls_back_to_the_main_port_of_an_older_control_plane(error, kubectl):
-    kubectl(f"""#!/bin/sh
-case "$*" in *:8083) echo "error: {error}"; exit 1;; esac
-echo "Forwarding from 127.0.0.1:${{4#:}} -> 8080"
-exec /bin/sleep 600
-""")
-    with Service(IN_A_CLUSTER, (messages := []).append) as service:
-        assert (service.url, messages) == ("http://127.0.0.1:80", [])
 
 
 def test_failed_tunnel_reports_reason(kubectl):

@@ -10,7 +10,6 @@ from kn_lambda.errors import Exit
 from kn_lambda.project.function_names import fill_default_name, name_from_folder
 from kn_lambda.terminal.flags import EXAMPLES, FLAGS, build_parser
 from kn_lambda.terminal.output import format_pairs, sanitize, sanitize_lines, table
-from kn_lambda.views.conditions import use_documented_name
 from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
@@ -64,25 +63,6 @@ def test_help_lists_each_command_once_with_everyday_commands_first(cli):
     assert text.split("\n\n")[2] == Like("Everyday commands:\n  init …\n  deploy …")
 
 
-@cases(
-    ("token create ci --rights read --permissions=deploy", "--rights is another name for --permissions"),
-    ("deploy --try --replay-test", "--try is another name for --replay-test"),
-    ("promote f --replay-test 1 --trial 2", "--trial is another name for --replay-test"),
-)
-def test_flag_with_both_names_is_rejected(line, message, cli):
-    assert cli(line) == (Exit.USAGE_ERROR, "", containing(message))
-
-
-@cases(
-    ("trial shop/f", "replay-test shop/f"),
-    ("promote shop/f --trial 1", "promote shop/f --replay-test 1"),
-    ("deploy --try", "deploy --replay-test"),
-    ("logs shop/trial", "logs shop/trial"),
-)
-def test_suggested_command_has_documented_names(suggested, printed):
-    assert use_documented_name(suggested) == printed
-
-
 def test_help_avoids_slow_imports():
     code = "from kn_lambda.main import main; import sys; main(['--help']); print(*sorted(sys.modules))"
     imported = subprocess.check_output([sys.executable, "-c", code], text=True).splitlines()[-1].split()
@@ -95,11 +75,11 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
 @cases(
     ("deploi", 'unknown command "deploi"; did you mean deploy?'),
     ("build lgs", 'unknown command "build lgs"; did you mean logs?'),
-    ("deploy --plann", "did you mean --plan?"),
+    ("deploy --dryrun", "did you mean --dry-run?"),
     ("-o json ls", "-o must come after the command"),
-    ("get", "the following arguments are required: NAME"),
-    ("get 'demo/My Function'", "invalid name 'My Function'"),
-    ("get hello", "no tenant specified"),
+    ("describe", "the following arguments are required: NAME"),
+    ("describe 'demo/My Function'", "invalid name 'My Function'"),
+    ("describe hello", "no tenant specified"),
     *(
         (f"logs a/f --since='{text}'", "invalid duration …: use a value such as 90s")
         for text in ("m", "1.5h", "5 m", "-1s")
@@ -111,7 +91,7 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
     ("ls --server https://", "invalid URL 'https://'"),
     ("promote hello 30 --all", "not both"),
     ("rollback hello 3 --event e-1", "not both"),
-    ("dead purge abc1 --cause timeout --yes", "not both"),
+    ("dlq purge abc1 --cause timeout --yes", "not both"),
     ("logs --correlation order-17 --follow", "use --since or --grep"),
     ("logs --correlation order-17 --tail 3", "use --since or --grep"),
     ("logs --correlation order-17 --revision 2", "use --since or --grep"),
@@ -130,10 +110,10 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
     ("invoke a/f -", "standard input is not valid JSON"),
     *((f"invoke a/f @{name}", f"{name} is not valid JSON") for name in NO_JSON),
     ("invoke a/f Ada --text --bytes", "either --text or --bytes"),
-    ("init f --template steps --language go", "template workflow is not available in go"),
+    ("init f --template workflow --language go", "template workflow is not available in go"),
 )
 def test_usage_error_sends_no_request(line, reported, cli, server, monkeypatch):
-    monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
+    monkeypatch.delenv("KN_LAMBDA_TENANT")
     write_files(".", NO_JSON)
     result = cli(line, piped=b"\n")
     assert (result, server.seen) == ((Exit.USAGE_ERROR, "", containing(reported)), [])
@@ -141,7 +121,7 @@ def test_usage_error_sends_no_request(line, reported, cli, server, monkeypatch):
 
 
 @cases(
-    ("get", {"name": "hello"}),
+    ("describe", {"name": "hello"}),
     ("history", {"name": "hello"}),
     ("why @4", {"name": "hello@4"}),
     ("logs --follow", {"name": "hello"}),

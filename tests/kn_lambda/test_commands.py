@@ -7,7 +7,17 @@ from components.manifests.function import WEB
 from kn_lambda.errors import Exit
 from tests.automation import factories
 from tests.automation.tables import cases
-from tests.kn_lambda.cli_helpers import CALL, Like, archive, containing, ctrl_c, json_response, page, stream
+from tests.kn_lambda.cli_helpers import (
+    CALL,
+    Like,
+    archive,
+    containing,
+    ctrl_c,
+    json_response,
+    page,
+    stream,
+    with_status,
+)
 
 AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
 COMMAND = "io.knative.lambda.command."
@@ -20,7 +30,7 @@ LATEST, CANARY = (
     json_response(build={"build_id": "build-7"}),
     json_response(rollout={"percent": 10, "steps": [50, 80]}),
 )
-GROWN = describe(factories.with_three_revisions())
+GROWN = with_status(describe(factories.with_three_revisions()))
 PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
 
 
@@ -124,7 +134,7 @@ def test_console_opens_the_selected_stage(cli):
     assert out.endswith("/console?third_party_id=acme..pr-7\n")
 
 
-@cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
+@cases(("describe hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
 def test_watch_sends_last_seen_etag(line, text, count, cli, server, clock):
     function = GROWN | {"events": [EVENT | {"handled_at": LATER}]}
     first, second = (json_response(200, {"etag": tag}, **function) for tag in "12")
@@ -145,11 +155,11 @@ def test_watch_sends_last_seen_etag(line, text, count, cli, server, clock):
     ({}, "running", "build … build-7 running"),
 )
 def test_describe_shows_kind_and_relevant_build(newest, status, told, cli):
-    function = describe(factories.with_three_revisions())
+    function = with_status(describe(factories.with_three_revisions()))
     function["revisions"][0] |= {"handler": "parser.handler", "configuration": {}} | newest
     function["build"] |= {"build_id": "build-7", "status": status}
-    assert cli("get hello", json_response(**function)).out == containing(f"\n{told}")
-    assert "build_id: build-7" in cli("get hello -o yaml", json_response(**function)).out
+    assert cli("describe hello", json_response(**function)).out == containing(f"\n{told}")
+    assert "build_id: build-7" in cli("describe hello -o yaml", json_response(**function)).out
 
 
 def test_describe_shows_cold_starts(cli, server):
@@ -188,15 +198,15 @@ def test_describe_url_rejects_watch(cli):
     assert cli("describe hello --url --watch").status == Exit.USAGE_ERROR
 
 
-KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
+KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": "", "status": {"conditions": []}}
 FUNCTIONS = [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")]
 PAGES = [page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)]
 LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), ("cost", "of 5 pods", False)]
 SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
-PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
+PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "effect": "function"}
 PLAN_OUTPUT = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
 UPGRADE = json_response(**PLAN, upgrade_only=True)
-NO_CHANGES = json_response(**PLAN | {"summary": [], "changes": []})
+NO_CHANGES = json_response(**PLAN | {"summary": [], "effect": "none"})
 PENDING_APPROVAL = json_response(**PLAN | {"status": "parked", "gates": ["cost"]})
 FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
 FUNCTION_ERROR = json_response(
@@ -265,8 +275,14 @@ def missing(name):
         "",
     ),
     *((f"{one} no", [NONE], Exit.UNKNOWN, "", "kn-lambda ls") for one in ("promote", "rollback", "delete")),
-    ("get helo", missing("helo"), Exit.UNKNOWN, "", "no function shop/helo (did you mean shop/hello?)\n"),
-    ("get x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
+    (
+        "describe helo",
+        missing("helo"),
+        Exit.UNKNOWN,
+        "",
+        "no function shop/helo (did you mean shop/hello?)\n",
+    ),
+    ("describe x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
     ("logs --correlation c", [json_response(lines=[], complete=False)], 0, "", "ID c…--since 12h…incomplete"),
     ("why hello", [json_response(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
     ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "disabled…CONSOLE"),
@@ -360,13 +376,14 @@ BROKER_OK, NONE_ORPHANED, ORPHANED = (
         Exit.UNREACHABLE,
         "shop/hello is running but is missing from the state…kubectl -n ns delete ksvc,",
     ),
-    an_older_service=(json_response(404), json_response(404), Exit.DONE, "ok    events"),
 )
 def test_doctor_reports_control_plane_findings(broker, unknown, status, reported, cli, server, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
     health = json_response(ready=True, version="", dependencies={})
     caller = json_response(name="ann", rights=["read", "deploy"], namespace="ns")
-    server.handler = lambda request: json_response(functions=[], conditions=[], **{"continue": None})
+    server.handler = lambda request: json_response(
+        functions=[], conditions=[], lagging_functions=[], **{"continue": None}
+    )
     assert cli("doctor", health, caller, broker, unknown)[:2] == (status, containing(reported))
 
 
@@ -409,20 +426,3 @@ def test_rollback_warns_before_widening_access(flags, typed, status, reported, c
         True,
         *([False] * len(done)),
     ]
-
-
-@cases(
-    ("describe hello", [], "receives all traffic"),
-    ("history hello", [], "was replaced"),
-    ("why hello", [PROVENANCE], "e-1"),
-)
-def test_reads_description_of_older_control_plane(line, later_responses, printed, cli):
-    revisions = [
-        {name: value for name, value in entry.items() if name not in ("restarted", "abandoned", "runtime")}
-        for entry in GROWN["revisions"]
-    ]
-    older = {name: value for name, value in GROWN.items() if name != "rollback_revision"}
-
-    status, out, _ = cli(line, json_response(**older | {"revisions": revisions}), *later_responses)
-
-    assert (status, printed in out) == (0, True)

@@ -79,14 +79,14 @@ def test_fish_completes_input(begun, offered, scripts):
 
 
 @cases(
-    ("get ''", "acme/hello hello other"),
-    ("get he", "hello"),
-    ("get shop/h", "shop/hello"),
-    ("get hello ''", ""),
+    ("describe ''", "acme/hello hello other"),
+    ("describe he", "hello"),
+    ("describe shop/h", "shop/hello"),
+    ("describe hello ''", ""),
     ("delete hello ot", "other"),
     ("rollback --reason text he", "hello"),
     ("send a.type --subject he", "hello"),
-    ("dead show ''", "abc123"),
+    ("dlq show ''", "abc123"),
     ("runs retry ''", "f00"),
     ("runs callback f00f00 ''", "asks"),
     ("runs retry f00f00 --from ''", "asks done"),

@@ -29,6 +29,7 @@ from tests.kn_lambda.cli_helpers import (
     handlers,
     json_response,
     stream,
+    with_status,
     write_files,
 )
 
@@ -209,7 +210,7 @@ def function_response(state, **overrides):
     return json_response(
         200,
         {"etag": "seen"},
-        **description | {name: description[name] | overrides[name] for name in overrides},
+        **with_status(description | {name: description[name] | overrides[name] for name in overrides}),
     )
 
 
@@ -288,7 +289,7 @@ def ready(policy):
         "\n  its runtime is python3.13\n  next: kn-lambda invoke",
     ),
     (
-        [reply(), json_response(**describe(ABORTED) | {"unproven_runtime": "python3.14"})],
+        [reply(), json_response(**with_status(describe(ABORTED) | {"unproven_runtime": "python3.14"}))],
         Exit.FAILED,
         "exit code 1\nThe platform chose python3.14. If the code needs another version, … --runtime",
     ),
@@ -332,8 +333,8 @@ def steps(monkeypatch, server):
     def handle(request):
         if request.method == "HEAD":
             return STORED
-        if "application=" in request.target:  # An earlier release does not know the parameter.
-            return json_response(400)
+        if "application=" in request.target:
+            return json_response(functions=[], **{"continue": None})
         if request.method == "GET":
             name = request.target.partition("?")[0].split("/")[3]
             return function_response({"broken": ABORTED, "first": after_ready(FIRST, 50)}.get(name, SECOND))
@@ -341,7 +342,13 @@ def steps(monkeypatch, server):
             return json_response(413)
         if request.json().get("dryrun"):
             differs = [{"about": "code", "text": "it differs", "attention": False}]
-            return reply("planned", **plan, summary=[] if name in ("same", "broken") else differs)
+            is_same = name in ("same", "broken")
+            return reply(
+                "planned",
+                **plan,
+                summary=[] if is_same else differs,
+                effect="none" if is_same else "function",
+            )
         steps.append(f"sent:{name}")
         return reply("parked", **plan, gates=["cost"]) if name == "gated" else reply("started")
 
@@ -360,7 +367,7 @@ def steps(monkeypatch, server):
     ("apps/new ./apps/new/", Exit.DONE, "sent:new ready:new", "ready"),
     ("apps/new apps/same --no-wait", Exit.DONE, "sent:new sent:same", "started started"),
     ("apps --changed", Exit.DONE, "sent:new ready:new", "ready unchanged"),
-    ("apps --changed --plan", Exit.DONE, "", "planned unchanged"),
+    ("apps --changed --dry-run", Exit.DONE, "", "planned unchanged"),
     ("broken --changed", Exit.FAILED, "", "failed"),
     ("refused apps/new", Exit.USAGE_ERROR, "sent:new ready:new", "failed ready"),
     ("broken apps/new", Exit.FAILED, "sent:broken sent:new ready:new", "failed ready"),
@@ -446,15 +453,3 @@ def test_terminal_shows_one_line_for_each_function(steps, cli, monkeypatch):
         Exit.FAILED,
         containing("\nfirst   ready\nbroken  …\n\x1b[2F\x1b[J"),
     )
-
-
-def test_earlier_control_plane_deploys_without_a_release(steps, cli):
-    write_files(".", {"function.yaml": "functions: {new: {}, same: {}}"}, handlers("parser.py"))
-    result = cli("deploy . --no-wait")
-    assert (result.status, result.err, steps) == (0, containing("does not record releases"), ["sent:new"])
-
-
-def test_earlier_control_plane_cannot_promote(deploy, server):
-    server.handler = lambda request: json_response(revisions=[READY])
-    result = deploy("--from-stage staging")
-    assert (result.err, server.asked("POST")) == (containing("does not support --from-stage"), [])

@@ -55,28 +55,11 @@ def test_mutating_commands_have_dry_run(command):
     if command in READ_ONLY | LOCAL_PROCESSES | ENGINE_COMMANDS:
         assert "--dry-run" not in flags
     else:
-        assert flags["--dry-run"] is flags["--plan"]
         assert flags["--dry-run"].dest == "plan"
 
 
-@cases(
-    ("get f", "describe f"),
-    ("runs ls --state sent-again", "runs ls --state retrying"),
-    ("trial f", "replay-test f"),
-    ("deploy --try", "deploy --replay-test"),
-    ("promote f --trial 1", "promote f --replay-test 1"),
-    ("token create ci --rights deploy", "token create ci --permissions deploy"),
-    ("dead ls", "dlq ls"),
-    ("dead list", "dlq ls"),
-    ("dead purge --plan", "dlq purge --dry-run"),
-    ("ls --third-party shop", "ls --tenant shop"),
-    ("context set dev --third-party=shop", "context set dev --tenant=shop"),
-    ("init --template request", "init --template http"),
-    ("init --template clock", "init --template cron"),
-    ("init --template steps", "init --template workflow"),
-)
-def test_former_names_are_aliases(former, documented):
-    assert parse_command_line(former) == parse_command_line(documented)
+def test_state_has_the_name_that_tables_show():
+    assert parse_command_line("runs ls --state retrying") == parse_command_line("runs ls --state sent-again")
 
 
 @cases(
@@ -98,7 +81,7 @@ def test_prints_action_and_sends_only_gets(line, responses, expected, cli, serve
         containing(expected),
         containing("nothing was changed"),
     )
-    assert json.loads(cli(f"{line} --plan -o json", *responses).out)["status"] == "planned"
+    assert json.loads(cli(f"{line} --dry-run -o json", *responses).out)["status"] == "planned"
     assert {request.method for request in server.seen} == {"GET"}
 
 

@@ -177,10 +177,18 @@ NO_EVENTS = "the Broker is not accepting events: 500"
 
 @cases(
     ("service", "", "", Exit.UNREACHABLE, "run this command in the environment's project folder", [], []),
-    ("service", "Pulumi.yaml", "--plan", 0, "needs the key KEY in the Secret own", ["restore --dry-run"], []),
+    (
+        "service",
+        "Pulumi.yaml",
+        "--dry-run",
+        0,
+        "needs the key KEY in the Secret own",
+        ["restore --dry-run"],
+        [],
+    ),
     ("service", "Pulumi.yaml", "--yes", 0, "must be restored first", ["restore --yes"], ["quick"]),
     ("broker", "Pulumi.yaml", "", 0, f"{NO_EVENTS}…waiting…{NO_EVENTS}", ["restore"], ["quick"]),
-    ("broker", "Pulumi.yaml", "--plan", 0, NO_EVENTS, [], []),
+    ("broker", "Pulumi.yaml", "--dry-run", 0, NO_EVENTS, [], []),
     ("broker", "", "", 0, NO_EVENTS, [], ["quick"]),
 )
 def test_restores_environment_before_functions(
@@ -204,7 +212,7 @@ def test_restores_environment_before_functions(
 @cases(
     ("", "--yes", Exit.USAGE_ERROR, [], []),
     ("Pulumi.yaml", "--dry-run", 0, ["restore --from=b.zip --dry-run"], []),
-    ("Pulumi.yaml", "--plan --kube-context c", 0, ["restore --from=b.zip --dry-run --kube-context=c"], []),
+    ("Pulumi.yaml", "--dry-run --kube-context c", 0, ["restore --from=b.zip --dry-run --kube-context=c"], []),
     ("Pulumi.yaml", "--yes", 0, ["restore --from=b.zip --yes"], ["running", "lost"]),
 )
 def test_restore_from_backup_also_reapplies_running_functions(file, flag, status, ran, asked, lost, cli):
@@ -229,7 +237,7 @@ def test_restore_plan_lists_actions_and_missing_secrets(lost, cli, kubectl):
     kubectl("""#!/bin/sh
         [ "$4" = /api/v1/namespaces/ns/secrets/all ] && exec echo '{"data": {"TOKEN": "eA=="}}'
         echo 'Error from server (NotFound)' >&2; exit 1""")
-    status, out, _ = cli("env restore --plan --kube-context c --namespace ns")
+    status, out, _ = cli("env restore --dry-run --kube-context c --namespace ns")
     named = (
         "acme/quick needs the key KEY in the Secret function-acme-quick: kn-lambda secret set acme/quick KEY"
     )
@@ -246,23 +254,24 @@ def test_restore_plan_lists_actions_and_missing_secrets(lost, cli, kubectl):
 
 @pytest.fixture
 def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
-    """Run `secret` with a local API server, and a control plane without the routes for secrets.
-
-    The function uses the key USED.
-    """
+    """Run `secret` on a local API server, which bypasses the control plane. The function uses the key USED."""
     data = write_platform_files(home / "checkout/.local/run", server.url, local_api.url)
     context = json.loads(kubeconfig.read_text())["current-context"]
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))
     monkeypatch.delenv("KN_LAMBDA_SERVER")
-    used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
-    function = {"phase": "ready", "revision": 1, "revisions": [{"revision": 1, "configuration": used}]}
-    listed = {"functions": [], "continue": None}
-    server.handler = lambda request: (
-        json_response(404, error="there is nothing at this path")
-        if "/secrets" in request.target
-        else json_response(namespace=local_api.namespace, configuration=used, **function, **listed)
-    )
-    return lambda line, value=b"x": cli(f"secret {line.replace('CONTEXT', context)}", piped=value)
+    function = {
+        "third_party_id": "shop",
+        "parser_id": "hello",
+        "phase": "ready",
+        "secrets": [f"{SECRET}/USED"],
+    }
+    server.handler = lambda request: page("functions", [function])
+
+    def run(line, value=b"x"):
+        namespace = "" if "--namespace" in line else f" --namespace {local_api.namespace}"
+        return cli(f"secret {line.replace('CONTEXT', context)}{namespace}", piped=value)
+
+    return run
 
 
 def stored(local_api):
@@ -328,10 +337,9 @@ def test_local_secret_write_retries_on_conflict(cli, server, home, monkeypatch):
     first = json_response(404, reason="NotFound"), json_response(409, reason="AlreadyExists")
     second = json_response(data={"B": "Yg=="}), json_response(409, reason="Conflict")
     third = json_response(data={"C": "Yw=="}), json_response()
-    unused = json_response(404), json_response(functions=[], **{"continue": None})
+    unused = page("functions", [])
     assert (
-        cli("secret set f A --namespace ns", unused[1], *first, *second, *third, *unused, piped=b"a").status
-        == 0
+        cli("secret set f A --namespace ns", unused, *first, *second, *third, unused, piped=b"a").status == 0
     )
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
     assert {request.headers["Authorization"] for request in server.seen[1:7]} == {"Bearer own"}

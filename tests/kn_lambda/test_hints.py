@@ -6,9 +6,8 @@ import shlex
 from contextvars import copy_context
 
 from automation.functions.description import describe
-from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
+from kn_lambda.command_list import COMMANDS
 from kn_lambda.terminal.hints import make_copyable, remember_invocation
-from kn_lambda.views import conditions
 from tests.automation import factories
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
@@ -17,12 +16,13 @@ from tests.kn_lambda.cli_helpers import (
     handlers,
     json_response,
     parse_command_line,
+    with_status,
     write_files,
 )
 
 LOCAL_PROGRAM = ".venv/bin/kn-lambda"
 PACKAGES = ("kn_lambda", "automation", "service", "components", "local", "doctor")
-GROUPS = "|".join({name.split()[0] for name in (*COMMANDS, *FORMER_COMMANDS)})
+GROUPS = "|".join({name.split()[0] for name in COMMANDS})
 HINT = re.compile(rf"kn-lambda ((?:{GROUPS})\b.*?)(?=$|[`,;\n]| &&| looks for| in a Git)")
 PLACEHOLDER_HINTS = {
     "context set NAME --server URL --token-stdin",
@@ -89,14 +89,14 @@ def test_every_hint_parses():
     assert {hint for hint in hints if re.search("[A-Z]{3}", hint)} == PLACEHOLDER_HINTS
 
 
-OLD = json_response(**describe(factories.with_three_revisions()) | {"deceivable": True, "status": None})
+OLD = json_response(**with_status(describe(factories.with_three_revisions()) | {"deceivable": True}))
 NO_SUBSCRIBER = json_response(status="acknowledged", message="nothing to do")
 
 
 @cases(
-    (".", "get tp1/parser1", OLD, "next: kn-lambda deploy parser1 --name tp1/parser1"),
-    ("parser1", "get tp1/parser1", OLD, "next: kn-lambda deploy . --name tp1/parser1"),
-    ("..", "get tp1/parser1", OLD, "next: kn-lambda deploy FOLDER --name tp1/parser1"),
+    (".", "describe tp1/parser1", OLD, "next: kn-lambda deploy parser1 --name tp1/parser1"),
+    ("parser1", "describe tp1/parser1", OLD, "next: kn-lambda deploy . --name tp1/parser1"),
+    ("..", "describe tp1/parser1", OLD, "next: kn-lambda deploy FOLDER --name tp1/parser1"),
     (".", "build ls parser1", json_response(builds=[]), "to start one: kn-lambda deploy parser1"),
     (
         ".",
@@ -143,7 +143,7 @@ def rewrite_hint(typed, hint):
 
 @cases(
     ("ls -cprd", "runs show 1", "runs show --context prd 1"),
-    ("ls --server=http://a", "get f", "get --server http://a f"),
+    ("ls --server=http://a", "describe f", "describe --server http://a f"),
     ("ls -c prd --stage qa", "init f", "init f"),
     ("ls -c prd --server http://a", "ls --context b", "ls --context b"),
     ("ls --stage qa", "stage ls", "stage ls"),
@@ -161,7 +161,7 @@ def rewrite_hint(typed, hint):
     ("promote f 10 --id e-1 --plan-id p --reason slow", "promote f", "promote --reason slow f"),
     ("plan . --min 0 --expect-no-changes", "deploy f", "deploy --min 0 --dry-run f"),
     (
-        "deploy . --env 'A=b c' --env B=1 --ttl 1d --plan --stage pr-7 -o json",
+        "deploy . --env 'A=b c' --env B=1 --ttl 1d --dry-run --stage pr-7 -o json",
         "deploy f",
         "deploy --env 'A=b c' --env B=1 --ttl 1d --dry-run --stage pr-7 --output json f",
     ),
@@ -182,12 +182,3 @@ def test_hint_for_a_parent_folder_keeps_the_preview_temporary(cli):
     assert err == containing(
         "folders: one, two, web; …see: kn-lambda deploy --name f --ttl 1d --stage pr-7 one\n"
     )
-
-
-@cases(
-    ("get shop/hello --watch", "describe shop/hello --watch"),
-    ("dead ls", "dlq ls"),
-    ("logs shop/get", "logs shop/get"),
-)
-def test_old_advice_uses_current_command_names(former, documented):
-    assert conditions.remedy_commands([{"remedies": [{"command": former}]}]) == [documented]

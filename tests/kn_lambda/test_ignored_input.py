@@ -19,14 +19,13 @@ def test_invalid_stage_variable_is_an_error_where_it_would_apply(value, cli, ser
 
 
 @cases(
-    *(
-        ({name: ""}, "", f"KN_LAMBDA_{name} is empty and is ignored")
-        for name in ("TENANT", "CONTEXT", "TOKEN")
+    *(({name: ""}, "", f"KN_LAMBDA_{name} is empty and is ignored") for name in ("CONTEXT", "TOKEN")),
+    ({"TENANT": ""}, "--tenant shop", "KN_LAMBDA_TENANT is empty and is ignored"),
+    (
+        {"THIRD_PARTY": "shop", "CLI_SOURCE": "x", "SERVICE_HOST": "h", "TOKEN": "t", "TOKEN_EU": "u"},
+        "--reason ''",
+        "",
     ),
-    ({"TENANT": "acme"}, "", "KN_LAMBDA_TENANT is ignored, because KN_LAMBDA_THIRD_PARTY names another"),
-    ({"STAGES": "qa"}, "", "KN_LAMBDA_STAGES is ignored; did you mean KN_LAMBDA_STAGE?"),
-    ({"ENV": "qa"}, "", "KN_LAMBDA_ENV is ignored; did you mean KN_LAMBDA_STAGE?"),
-    ({"TENANT": "shop", "CLI_SOURCE": "x"}, "--reason ''", ""),
     *(({}, f"{flag} ''", f"{flag} is empty") for flag in ("--context", "--server", "--plan-id", "--canary")),
     ({}, "--name=", "--name is empty"),
     ({}, "--force ''", "an argument is empty"),
@@ -39,9 +38,41 @@ def test_ignored_input_gets_a_warning(variables, flags, warning, cli, server, mo
     assert (status, err, server.seen[0].json()["subject"]) == (Exit.DONE, containing(warning), "shop/hello")
 
 
+@cases(
+    ({"THIRD_PARTY": "acme"}, "TENANT"),
+    ({"THIRD_PARTY": "acme", "TENANT": ""}, "TENANT"),
+    ({"TENNANT": "acme", "TENANT": ""}, "TENANT"),
+    ({"STAGES": "qa"}, "STAGE"),
+    ({"ENV": "qa"}, "STAGE"),
+)
+def test_misnamed_variable_is_an_error(variables, meant, cli, server, monkeypatch):
+    for name, value in variables.items():
+        monkeypatch.setenv(f"KN_LAMBDA_{name}", value)
+    message = f"unknown variable KN_LAMBDA_{next(iter(variables))}; did you mean KN_LAMBDA_{meant}?"
+    for line in (DEPLOY, f"{DEPLOY} --tenant shop", "delete hello --yes", "dlq purge --yes", "dev"):
+        assert cli(line)[::2] == (Exit.USAGE_ERROR, containing(message))
+    assert server.seen == []
+
+
+@cases(
+    *(
+        "get f",
+        "dead ls",
+        "trial f",
+        "deploy --plan",
+        "deploy --plan x",
+        "deploy --try",
+        "ls --third-party a",
+    ),
+    *("promote f --trial 1", "token create ci --rights deploy", "init f --template clock"),
+    *("ls --tenant ''", "stage delete qa --tenant ''", "secret ls --shared --tenant ''"),
+)
+def test_unknown_name_or_empty_tenant_sends_nothing(line, cli, server):
+    assert (cli(line).status, server.seen) == (Exit.USAGE_ERROR, [])
+
+
 def test_tenant_variable_overrides_the_context(cli, server, monkeypatch):
     cli(f"context set eu --server {server.url} --tenant other")
-    monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
     monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
     assert cli(DEPLOY, DONE).err == "target: tenant acme, stage production\n"
     assert "KN_LAMBDA_TENANT takes precedence over --context eu" in cli(f"{DEPLOY} -c eu", DONE).err

@@ -81,9 +81,9 @@ def test_wrong_server_is_unavailable(plane, nobody):
             client.invoke(NAME)
 
 
-@pytest.mark.parametrize("state", ["in_progress", "blocked", None])
+@pytest.mark.parametrize("state", ["in_progress", "blocked"])
 def test_ready_phase_is_not_an_outcome(plane, state):
-    outcome = {"deployment": {"state": state, "message": "waiting"}} if state else {}
+    outcome = {"deployment": {"state": state, "message": "waiting"}}
     plane.handler = lambda request: Response(200, {"phase": "ready", **outcome})
 
     with pytest.raises(Pending) as raised:

@@ -1,4 +1,4 @@
-"""`restart`, the restarts of `secret set`, and missing secrets in `deploy` and `get`."""
+"""`restart`, the restarts of `secret set`, and missing secrets in `deploy` and `describe`."""
 
 import base64
 import json
@@ -24,6 +24,7 @@ from tests.kn_lambda.cli_helpers import (
     json_response,
     page,
     raises_command_error,
+    with_status,
     write_files,
     write_platform_files,
 )
@@ -36,9 +37,6 @@ RESTARTED = json_response(status="service_created", message="revision 1 is rolle
 PENDING_APPROVAL = json_response(
     status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[]
 )
-OLD_SERVICE = json_response(
-    400, error="the event has 2 problems", details=["spec: missing", "spec.source: missing"]
-)
 PENDING = {"waits_for_certificate": True, "message": "no such host", "since": None, "overdue": False}
 FORBIDDEN = json_response(403, error="the token lacks the permission deploy")
 
@@ -49,7 +47,7 @@ def running(name, configuration=USES_KEY):
 
 
 class Platform:
-    """A fake local control plane from before the routes for secrets, and its API server."""
+    """A fake local control plane, and its API server."""
 
     def __init__(self, server):
         self.states = [running("hello"), running("other"), running("unrelated", Configuration())]
@@ -61,8 +59,6 @@ class Platform:
         path = request.target.partition("?")[0]
         if path.startswith(SECRETS):
             return self.secrets_error or self.handle_secret(request, path)
-        if path.endswith("/secrets"):
-            return json_response(404, error="there is nothing at this path")
         if path == "/events":
             self.restarted.append(name := request.json()["subject"])
             return self.replies.get(name, RESTARTED)
@@ -70,7 +66,9 @@ class Platform:
             return page("functions", list(map(summary, self.states)))
         for state in self.states:
             if path == f"/functions/{state.function}":
-                return json_response(**describe(state) | self.overrides.get(str(state.function), {}))
+                return json_response(
+                    **with_status(describe(state) | self.overrides.get(str(state.function), {}))
+                )
         if request.method == "HEAD":
             return json_response(422, error="the upload has started")
         return (
@@ -123,7 +121,6 @@ def test_restart_sends_no_source_and_waits(platform, cli, server):
     ("hello --timeout 5s", RESTARTED, rollout(), Exit.LATE, "not ready yet"),
     ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, "target: tenant shop"),
     ("hello", PENDING_APPROVAL, {}, Exit.WAITS, "kn-lambda approve plan-1"),
-    ("hello", OLD_SERVICE, {}, Exit.UNREACHABLE, "too old to restart functions…--env restarted_at="),
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
     ("hello --timeout soon", None, {}, Exit.USAGE_ERROR, "invalid duration"),
 )
@@ -134,7 +131,7 @@ def test_restart_exit_statuses(arguments, reply, state, status, message, platfor
 
 
 def set_secret(cli, flags="", expected_status=0):
-    status, out, err = cli(f"secret set hello KEY -o json {flags}", piped=b"new")
+    status, out, err = cli(f"secret set hello KEY --namespace ns -o json {flags}", piped=b"new")
     printed = json.loads(out)
     assert (status, printed["secret"], printed["key"]) == (expected_status, SECRET, "KEY")
     assert "is written directly: no approval gate holds the value" in err
@@ -148,13 +145,12 @@ def test_secret_set_restarts_referencing_functions(flags, result, events, platfo
 
 
 def test_unreferenced_key_restarts_nothing(platform, cli):
-    assert cli("secret set hello OTHER", piped=b"x")[::2] == (0, containing("--secret OTHER"))
+    assert cli("secret set hello OTHER --namespace ns", piped=b"x")[::2] == (0, containing("--secret OTHER"))
     assert platform.restarted == []
 
 
 @cases(
     (FORBIDDEN, {}, "failed", "error: …which stays stored: …lacks the permission"),
-    (OLD_SERVICE, {}, "failed", "error: …too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
     (
         PENDING_APPROVAL,
         {},
@@ -192,7 +188,7 @@ def reference(variable, secret, key):
     ("deploy --unset A", reference("A", SECRET, "NEW"), "", True),
     ("deploy --env A=plain", reference("A", SECRET, "NEW"), "", True),
     ("deploy", reference("TOKEN", SECRET, "NEW"), "warning: …secret set shop/hello NEW\n", True),
-    ("deploy --plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
+    ("deploy --dry-run --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
     ("plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
 )
 def test_missing_secret_is_reported_before_upload(line, file, message, continues, platform, cli, server):
@@ -222,7 +218,7 @@ def test_missing_secret_in_rollout_suggests_command(kubelet_message, platform, c
     aborted = {"given_up": {"revision": 1, "restored": 1, "failure": failure}}
     for state in (rollout(failure=failure), rollout(waits=failure), aborted):
         platform.overrides["shop/hello"] = state
-        assert cli("get hello").err == containing("next: kn-lambda secret set shop/hello KEY\n")
+        assert cli("describe hello").err == containing("next: kn-lambda secret set shop/hello KEY\n")
         assert cli("restart hello --timeout 5s").err == containing(": kn-lambda secret set shop/hello KEY\n")
 
 

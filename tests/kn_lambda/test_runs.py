@@ -107,7 +107,7 @@ OUTCOMES = """11111111  invocation at 00:00:01: succeeded
     ),
     ("prices --yes -o json", None, Exit.FAILED, '"succeeded"…}\n{…"refused"…}\n{…"failed"', "125"),
     ("--yes", None, Exit.FAILED, "1 of 3 failed invocations of shop/prices retried successfully", "125"),
-    ("prices --plan", None, Exit.DONE, "3 failed invocations of shop/prices would be retried", ""),
+    ("prices --dry-run", None, Exit.DONE, "3 failed invocations of shop/prices would be retried", ""),
     (
         "prices",
         None,
@@ -137,11 +137,12 @@ QUESTION = "replay 2 dead letters with cause timeout in all tenants and stages�
     ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dlq ls", "", {}),
     ("purge abc --yes", None, Exit.USAGE_ERROR, "kn-lambda dlq ls", "", {}),
     ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters in all…: cannot ask for confirmation", "", {}),
-    ("purge --plan", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
+    ("purge --dry-run", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
     ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
-    ("replay --plan", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),
+    ("replay --dry-run", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),
     ("replay abc1", None, Exit.DONE, "…", "letters/abc1/replay", {}),
-    ("replay", None, Exit.DONE, "…", "replay", {"count": 2}),
+    ("replay", None, Exit.USAGE_ERROR, "cannot ask for confirmation", "", {}),
+    ("replay --yes", None, Exit.DONE, "…", "replay", {"count": 2}),
     ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
     *(("replay --cause timeout", no, Exit.USAGE_ERROR, QUESTION, "", {}) for no in ("", "n")),
@@ -154,7 +155,7 @@ def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reporte
     server.handler = lambda request: (
         done if request.body else listed if "?" in request.target else json_response(404)
     )
-    assert cli(f"dead {words}", typed=typed)[::2] == (status, containing(reported))
+    assert cli(f"dlq {words}", typed=typed)[::2] == (status, containing(reported))
     sent = [
         (posted.target, {name: posted.json()[name] for name in fields}) for posted in server.asked("POST")
     ]
@@ -187,9 +188,9 @@ def test_dlq_text_and_json_output(words, last, told, is_led, cli):
     call = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}
     detail = [] if words == "ls" else [json_response(**DEAD_LETTER, call=call)]
     responses = json_response(letters=[DEAD_LETTER | {"call": call}], total=1), *detail, last
-    status, out, err = cli(f"dead {words}", *responses)
+    status, out, err = cli(f"dlq {words}", *responses)
     assert (status, " ".join(out.split()), "runs show 11111111" in err) == (0, containing(told), is_led)
-    status, out, _ = cli(f"dead {words} -o json", *responses)
+    status, out, _ = cli(f"dlq {words} -o json", *responses)
     assert (status, json.loads(out)) == (0, DEAD_LETTER if detail else [DEAD_LETTER])
 
 

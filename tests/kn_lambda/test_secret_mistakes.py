@@ -107,7 +107,7 @@ def test_import_compares_the_file_name_with_the_stage(name, flags, warning, cli)
     (f"{DEPLOY} --unset MODE", "MODE stays set"),
     (f"{DEPLOY} --env MODE=slow --unset FROM_FLAG", ""),
     (f"{DEPLOY} --stage staging --stage=production", "production applies, and staging is ignored"),
-    (f"{DEPLOY} --third-party acme --tenant shop", "--tenant is repeated: shop applies, and acme is ignored"),
+    (f"{DEPLOY} --tenant acme --tenant shop", "--tenant is repeated: shop applies, and acme is ignored"),
     (f"{DEPLOY} -ceu --context local", "--context is repeated"),
     (f"{DEPLOY} --stage staging --stage staging", ""),
     ("secret set api NEW --tenant staging", "the tenant staging is new; did you mean --stage staging?"),

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.usefixtures("no_variables")
 @pytest.fixture
 def no_variables(server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_SERVER")
-    monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
+    monkeypatch.delenv("KN_LAMBDA_TENANT")
 
 
 def find_settings(folder="project/hello", **flags):
@@ -35,7 +35,7 @@ def register_platform(data, api=API):
 
 
 def test_flags_override_variables_and_contexts(cli, monkeypatch):
-    assert cli("context set dev --server https://dev --third-party acme").status == 0
+    assert cli("context set dev --server https://dev --tenant acme").status == 0
     assert (find_settings().server, find_settings().third_party) == ("https://dev", "acme")
     monkeypatch.setenv("KN_LAMBDA_SERVER", "https://variable")
     assert find_settings().server == "https://variable"
@@ -98,13 +98,13 @@ def test_finds_trusted_local_platform(data, is_started, home):
 
 
 def test_finds_running_platform_of_any_checkout(home):
-    data = write_platform_files(home / "elsewhere/.local/run", URL, API)
-    with advertise(data.parent, state_folder(os.environ)):
+    register_platform(home / "elsewhere/.local/run")
+    with advertise(home / "elsewhere/.local", state_folder(os.environ)):
         assert find_settings().server == URL
     assert find_settings().server == ""
 
 
-@cases("linked", "moved", "moved and started again", "moved and started by the released version")
+@cases("linked", "moved", "moved and started again")
 def test_finds_platform_after_move_or_link(how, home):
     shutil.rmtree(project := home / "project")
     register_platform(home / "old/.local/run")
@@ -112,10 +112,6 @@ def test_finds_platform_after_move_or_link(how, home):
     if how.endswith("again"):
         shutil.rmtree(home / RUN)
         register_platform(home / RUN, "http://other-api.example")
-    if how.endswith("version"):
-        shutil.rmtree(state := home / ".local/state/kn-lambda")
-        state.mkdir()
-        (state / "running").symlink_to(project / ".local")
     assert find_settings().server == URL
 
 
@@ -162,7 +158,7 @@ def test_ignores_invalid_addresses_file(text, home):
     ("__complete bash logs ''", ""),
     ("context ls", ""),
     (f"context set local --server {ELSEWHERE}", f"has the address '{ELSEWHERE}'"),
-    ("context set local --server URL --third-party acme", "choose another name"),
+    ("context set local --server URL --tenant acme", "choose another name"),
     ("context set local", "choose another name"),
 )
 def test_sends_nothing_to_untrusted_platform(line, reported, home, cli, server, monkeypatch):

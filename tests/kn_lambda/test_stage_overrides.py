@@ -190,10 +190,20 @@ def test_schema_covers_overrides(text, is_valid):
     assert Draft202012Validator(build_schema()).is_valid(yaml.safe_load(f"stages: {{{text}}}")) == is_valid
 
 
-def test_top_level_keys_that_were_ignored_before_only_warn(tmp_path):
-    (tmp_path / "function.yaml").write_text("stage: {staging: {}}\nsecrets: [KEY]\n")
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("stage: {staging: {}}", ":1: unknown key stage; did you mean stages?\n  example: stages:"),
+        *(
+            (f"{name}: {{}}", f":1: {name} is not allowed at the top level; move it under spec")
+            for name in ("secrets", "emits", "history", "retries", "allowLoop", "replay_test")
+        ),
+    ],
+)
+def test_misplaced_section_is_an_error(text, message, tmp_path):
+    (tmp_path / "function.yaml").write_text(text)
 
-    stage, secrets = find_warnings(tmp_path)
+    with pytest.raises(CommandError) as raised:
+        find_warnings(tmp_path)
 
-    assert ":1: stage is ignored; did you mean stages?\n  example: stages:" in stage
-    assert ":2: secrets is ignored at the top level; move it under spec" in secrets
+    assert message in raised.value.message

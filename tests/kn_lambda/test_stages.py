@@ -18,7 +18,9 @@ NOT_FOUND = json_response(404, error="stage 'shop..pr-1' not found")
 
 def function(tenant_id):
     unknown = dict.fromkeys(("revision", "build_status", "desired_at"))
-    return {"third_party_id": tenant_id, "parser_id": "hello", "phase": "ready", **unknown}
+    return {"third_party_id": tenant_id, "parser_id": "hello", "phase": "ready", **unknown} | {
+        "status": {"conditions": []}
+    }
 
 
 def test_flag_overrides_variable_which_overrides_context(cli, home, monkeypatch):

@@ -85,7 +85,7 @@ WITHOUT_TARGET = ("init", "context", "login", "token", "tenant ", "env restore")
 @cases(*(name for name in FLAGS if "plan" in list_options(name) and not name.startswith(WITHOUT_TARGET)))
 def test_every_changing_command_names_its_target_once(command, cli, monkeypatch):
     write_files(".", {"values.env": "KEY=value"})
-    monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "acme")
+    monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
     monkeypatch.setenv("KN_LAMBDA_STAGE", "qa")
     _, out, err = cli(f"{command} {CHANGES[command]}", piped=b"value")
     assert (err.count("target: tenant acme, stage qa\n"), err.count("target:"), "target:" in out) == (

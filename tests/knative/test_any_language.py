@@ -107,7 +107,7 @@ def test_java_is_replay_tested_and_public_with_a_token(kn, create_function, lang
 
     source = folder / "src/main/java/example/Handler.java"
     source.write_text((original := source.read_text()).replace("Hello", "Goodbye"))
-    _, output = function.environment.kn(tmp_path, "deploy", "java", "--try")
+    _, output = function.environment.kn(tmp_path, "deploy", "java", "--replay-test")
     assert "Goodbye, Ada!" in output + kn("replay-test", "java")
     assert (function.describe()["revision"], function.invoke()) == (1, {"greeting": "Hello, world!"})
 

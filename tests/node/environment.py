@@ -87,7 +87,7 @@ class Environment:
             "PYTHONPATH": str(Path(__file__).parents[2]),
             "KN_LAMBDA_SERVER": self.relay.target,
             "KN_LAMBDA_TOKEN": DEPLOYER,
-            "KN_LAMBDA_THIRD_PARTY": "tp",
+            "KN_LAMBDA_TENANT": "tp",
         }
         done = subprocess.run(
             [sys.executable, "-m", "kn_lambda", *words],

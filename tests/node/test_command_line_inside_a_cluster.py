@@ -14,7 +14,7 @@ def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) ->
 
     assert kn("doctor")[0] == Exit.DONE
     assert kn("init", "typed")[0] == Exit.DONE
-    status, plan = kn("deploy", "typed", "--plan", "-o", "json")
+    status, plan = kn("deploy", "typed", "--dry-run", "-o", "json")
     assert (status, json.loads(plan)["changes"]) == (Exit.DONE, {"create": 5})
 
     # There is no Knative here that would make a revision ready.
@@ -22,7 +22,7 @@ def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) ->
     assert (status, json.loads(started)["status"]) == (Exit.DONE, "started")
     status, log = kn("build", "logs", "typed")
     assert (status, any(word in log for word in ("handler", "parser", "COPY"))) == (Exit.DONE, True)
-    eventually(lambda: json.loads(kn("get", "typed", "-o", "json")[1])["revision"] == 1)
+    eventually(lambda: json.loads(kn("describe", "typed", "-o", "json")[1])["revision"] == 1)
     assert "tp/typed" in kn("ls", "-o", "name")[1].split()
 
     assert kn("delete", "typed", "--yes")[0] == Exit.DONE

@@ -77,7 +77,7 @@ def home(tmp_path, monkeypatch):
 @pytest.fixture
 def tenant(platform, home, monkeypatch):
     """The default tenant. The platform is found as it is after `make run`."""
-    monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", name := f"t{uuid.uuid4().hex[:8]}")
+    monkeypatch.setenv("KN_LAMBDA_TENANT", name := f"t{uuid.uuid4().hex[:8]}")
     # Otherwise a child process would prefer the platform that a developer started in this checkout.
     (home / ".local").mkdir(exist_ok=True)
     (home / ".local/run").symlink_to(platform / "run")

@@ -69,7 +69,7 @@ def test_pending_deletion_of_the_same_resource_keeps_the_function(stack, kn, ten
 def test_default_tenant_replaces_nothing(stack, kn, tenant, monkeypatch):
     stack.write(SHOP.format(""))
     stack.run("up")
-    monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", f"{tenant}b")
+    monkeypatch.setenv("KN_LAMBDA_TENANT", f"{tenant}b")
 
     assert f"stays in tenant {tenant}," in stack.run("preview", "--expect-no-changes")
 
@@ -94,11 +94,11 @@ def test_ignored_code_is_deployed_only_without_the_option(stack, kn):
     options = 'opts=pulumi.ResourceOptions(ignore_changes=["{}"]), env={{"VALUE": "two"}}'
 
     stack.write(SHOP.format(options.format("path")))
-    build_id = kn("get shop")["build"]["build_id"]
+    build_id = kn("describe shop")["build"]["build_id"]
     stack.run("up")
-    assert kn("get shop")["revisions"][0]["build_id"] == build_id
+    assert kn("describe shop")["revisions"][0]["build_id"] == build_id
     assert kn("invoke shop {}") == {"version": 1, "value": "two"}
-    configuration = kn("get shop")["configuration"]
+    configuration = kn("describe shop")["configuration"]
     assert ("OLD" in configuration["env"], {"max_scale", "timeout_seconds"} & configuration.keys()) == (
         False,
         set(),
@@ -134,7 +134,7 @@ def test_spec_overrides_another_spelling_in_function_yaml(stack, kn):
 
     stack.run("up")
 
-    assert kn("get shop")["configuration"]["max_scale"] == 2
+    assert kn("describe shop")["configuration"]["max_scale"] == 2
 
 
 def test_name_selects_one_of_several_functions_and_marks_it_as_managed(stack, kn):
@@ -144,7 +144,7 @@ def test_name_selects_one_of_several_functions_and_marks_it_as_managed(stack, kn
 
     stack.run("up")
 
-    function = kn("get shop")
+    function = kn("describe shop")
     assert (function["configuration"]["max_scale"], function["managed_by"]) == (3, "pulumi")
 
 

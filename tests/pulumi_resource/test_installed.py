@@ -78,7 +78,7 @@ def test_example_runs_with_both_command_lines(programs, home, kn, platform, caps
     capsys.readouterr()
     printed = command(PULUMI, "up", "--yes")
     assert "handler.py (new)" in printed
-    assert kn("get shop")["url"] in printed
+    assert kn("describe shop")["url"] in printed
     assert kn("invoke shop '{\"quantity\": 2}'")["total"] == "24 EUR"
     (folder / "service.py").unlink()
 
@@ -96,7 +96,7 @@ def test_example_runs_with_both_command_lines(programs, home, kn, platform, caps
     assert SIGNING_KEY not in printed
     assert files_containing(SIGNING_KEY, home) + files_containing(SIGNING_KEY, platform) == []
     command(PULUMI, "destroy", "--yes", "--skip-preview")
-    assert kn("get shop")["phase"] == "deleted"
+    assert kn("describe shop")["phase"] == "deleted"
     assert kn("secret ls shop") == []
 
 

@@ -46,7 +46,7 @@ def test_preview_up_and_destroy(stack, kn, tenant):
     assert names(kn, tenant) == []
 
     stack.run("up")
-    function = kn("get shop")
+    function = kn("describe shop")
     assert function["revisions"][0]["ready_at"]
     assert stack.outputs()["all"] == [f"{tenant}/shop", "shop", tenant, 1, "", function["url"]]
     assert kn("invoke shop {}") == {"version": 1, "value": "one"}
@@ -57,7 +57,7 @@ def test_preview_up_and_destroy(stack, kn, tenant):
     assert kn("invoke shop {}")["version"] == 2
 
     stack.run("destroy")
-    assert kn("get shop")["phase"] == "deleted"
+    assert kn("describe shop")["phase"] == "deleted"
 
 
 @both_command_lines
@@ -74,14 +74,14 @@ def test_created_line_has_no_progress_message(stack):
 def test_unchanged_code_is_no_change(stack, kn):
     stack.write(SHOP.format(""))
     stack.run("up")
-    events = kn("get shop")["events"]
+    events = kn("describe shop")["events"]
 
     (stack.folder / "code").rename(stack.folder / "moved")
     write_files(stack.folder / "moved", {".env": "EXCLUDED=1"})
     (stack.folder / "moved/handler.py").touch()
     stack.write('import pathlib\nFunction("shop", path=pathlib.Path("moved"))')
     stack.run("up", "--refresh", "--expect-no-changes")
-    assert kn("get shop")["events"] == events
+    assert kn("describe shop")["events"] == events
 
     kn("restart shop")
     stack.run("refresh")
@@ -98,21 +98,21 @@ def test_inputs_override_function_yaml_and_flags(stack, kn, tenant):
     env = '{"A": "input", "C": "input", "TOKEN": pulumi.Output.secret("token-of-the-tests-0123")}'
     stack.write(SHOP.format(f"env={env}, spec={spec}") + 'pulumi.export("public", shop.public_url)')
     stack.run("up")
-    declared = kn("get named")["configuration"]
+    declared = kn("describe named")["configuration"]
     assert declared["env"] == {"A": "input", "B": "file", "C": "input", "HANDLER_EVENT": "data"}
     assert (declared["max_scale"], declared["target_concurrency"]) == (2, 7)
-    assert stack.outputs()["public"] == kn("get named")["public_url"]
+    assert stack.outputs()["public"] == kn("describe named")["public_url"]
 
     write_files(stack.folder, {"code/function.yaml": manifest.replace("B: file", "B: edited")})
     stack.write(SHOP.format('env={"A": "input"}'))
     stack.run("up")
-    declared = kn("get named")["configuration"]
+    declared = kn("describe named")["configuration"]
     assert declared["env"] == {"A": "input", "B": "edited", "HANDLER_EVENT": "data"}
     assert "public" not in declared
 
     kn(f"deploy {stack.folder / 'code'} --env A=flag --env EXTRA=flag --min 1")
     stack.run("up", "--refresh")
-    assert kn("get named")["configuration"] == declared
+    assert kn("describe named")["configuration"] == declared
 
 
 def test_refresh_sees_manual_rollback(stack, kn, tenant):
@@ -127,7 +127,7 @@ def test_refresh_sees_manual_rollback(stack, kn, tenant):
     stack.run("refresh")
     stack.run("preview", "--expect-no-changes", fails=True)
     stack.run("up")
-    assert kn("get shop")["configuration"]["env"]["VALUE"] == "two"
+    assert kn("describe shop")["configuration"]["env"]["VALUE"] == "two"
     stack.run("preview", "--refresh", "--expect-no-changes")
 
 
@@ -158,7 +158,7 @@ def test_existing_function_must_be_imported(stack, kn, tenant):
 
     stack.write(SHOP.format(f'env={{"VALUE": "one"}}, opts=pulumi.ResourceOptions(import_="{tenant}/shop")'))
     stack.run("up")
-    assert kn("get shop")["revision"] == 1
+    assert kn("describe shop")["revision"] == 1
     assert list(stack.functions()) == [f"{tenant}/shop"]
     stack.run("preview", "--refresh", "--expect-no-changes")
 
@@ -206,7 +206,7 @@ def test_secrets_never_appear_in_plain_text(stack, kn, tenant, platform, home):
         assert len(kn("secret ls shop")) == 1 + values.index(value), "a preview stores nothing"
         stack.run("up")
         stack.run("preview", "--refresh", "--expect-no-changes")
-        stack.printed += json.dumps(kn("get shop"))
+        stack.printed += json.dumps(kn("describe shop"))
 
     for text in (*values, *(base64.b64encode(value.encode()).decode() for value in values)):
         assert text not in stack.printed
@@ -226,7 +226,7 @@ def test_variable_that_becomes_secret(stack, kn):
     stack.write(SHOP.format('env=pulumi.Output.secret({"VALUE": "was-plain"})'))
     assert "was-plain" not in stack.run("preview").partition("Diagnostics")[2]
     stack.run("up")
-    assert "was-plain" not in json.dumps(kn("get shop")["configuration"])
+    assert "was-plain" not in json.dumps(kn("describe shop")["configuration"])
     assert kn("invoke shop {}")["value"] == "was-plain"
 
     flags = Namespace(kube_context="", namespace="", server="", context="", quiet=True, color="auto")
@@ -261,7 +261,7 @@ def test_failed_build_is_reported_and_retried(stack, kn, tenant):
 
     (stack.folder / "code/requirements.txt").unlink()
     stack.run("up")
-    assert kn("get shop")["phase"] == "ready"
+    assert kn("describe shop")["phase"] == "ready"
     stack.run("preview", "--refresh", "--expect-no-changes")
 
 
@@ -278,11 +278,11 @@ def test_pending_approval_fails_with_plan_id(stack, kn, command_line):
         assert plan_id in stack.run(command, fails=True)
         kn(f"approve {plan_id} --context reviewer")
         stack.run(command)
-        assert kn(f"get {name}")["phase"] == {"up": "ready", "destroy": "deleted"}[command]
+        assert kn(f"describe {name}")["phase"] == {"up": "ready", "destroy": "deleted"}[command]
 
     stack.run("up", fails=True)
     stack.run("refresh")
-    plan_id = kn(f"get {name}")["parked"]["plan_id"]
+    plan_id = kn(f"describe {name}")["parked"]["plan_id"]
     assert f"reject {plan_id}" in stack.run("destroy")
 
 
@@ -393,9 +393,9 @@ def test_pulumi_reports_failures_and_imports(stack, kn, tenant, platform, home):
     output = stack.run("up", "--continue-on-error", fails=True).partition("Diagnostics")[2]
 
     assert "no-such-package" in output
-    assert kn("get pulumi/gated")["parked"]["plan_id"] in output
+    assert kn("describe pulumi/gated")["parked"]["plan_id"] in output
     failed = {id_: bool(resource.get("initErrors")) for id_, resource in stack.functions().items()}
     assert failed == {f"{tenant}/broken": True, "pulumi/gated": True, f"{tenant}/existing": False}
-    assert kn("get existing")["revision"] == 1
+    assert kn("describe existing")["revision"] == 1
     assert files_containing(token, home / "state/.pulumi/stacks") == []
     stack.run("destroy", command_line=ENGINE)

@@ -98,7 +98,7 @@ async def test_token_create_states_its_scope(flags, scope, warning, make, connec
 
 async def test_command_outside_the_scope_of_the_token_names_that_scope(make, connect, monkeypatch):
     kn = await connect(make(Platform))
-    created = await kn("token create ci --tenant acme --stage staging --rights deploy -o json")
+    created = await kn("token create ci --tenant acme --stage staging --permissions deploy -o json")
     monkeypatch.setenv("KN_LAMBDA_TOKEN", json.loads(created[1])["token"])
     note = "your token can access only tenant acme, stage staging, not tenant acme, stage"
 

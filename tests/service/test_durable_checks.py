@@ -69,7 +69,7 @@ async def test_lists_and_moves_compatible_runs(shop, runs):
         "2 runs are waiting on earlier revisions and will finish there; replayed on revision 2: 2\n"
         "  next: kn-lambda runs move acme/f\n",
     )
-    await runs("move", "--plan")
+    await runs("move", "--dry-run")
     assert shop.on("a1") == 1
     assert await runs("move") == (
         [FAILS],

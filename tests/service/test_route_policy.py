@@ -510,25 +510,3 @@ def test_unlisted_or_unchecked_route_fails_startup(path, why):
 
 def test_route_reference_is_current():
     assert route_reference.PAGE.read_text() == route_reference.render(), "run `make docs`"
-
-
-def test_route_reference_creates_or_updates_page(tmp_path):
-    page = tmp_path / "routes.md"
-    route_policy.write_page(page)
-    assert page.read_text() == route_policy.render_page()
-
-    page.write_text(page.read_text().replace("/whoami", "/removed"))
-    route_policy.write_page(page)
-    assert page.read_text() == route_policy.render_page()
-
-
-def test_route_reference_does_not_overwrite_other_text(tmp_path):
-    page = tmp_path / "security.md"
-    page.write_text("# Security\n<!-- written by `make doors` -->\nold\n<!-- end -->\nafter\n")
-    route_policy.write_page(page)
-    assert re.fullmatch(r"# Security\n.*\| GET \| `/whoami` .*<!-- end -->\nafter\n", page.read_text(), re.S)
-
-    page.write_text("# Security\n")
-    with pytest.raises(SystemExit, match="it is not the route reference"):
-        route_policy.write_page(page)
-    assert page.read_text() == "# Security\n"

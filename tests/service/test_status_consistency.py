@@ -146,7 +146,7 @@ async def test_function_status_matches_in_all_interfaces(happens, state, line, p
     assert listed["status"] == status
     rows = await places.cli_output("ls")
     assert f"{function} {state}" in rows
-    for output in (rows, await places.cli_output("get", str(function))):
+    for output in (rows, await places.cli_output("describe", str(function))):
         assert worst["line"] in output
         assert worst["level"] == "waits" or commands[0] in output
     if worst["level"] != "waits":
@@ -213,7 +213,7 @@ async def test_suggested_command_restores_deleted_function(places):
     await world.send(world.delete())
 
     assert "roll back to revision 1 to restore it" in await places.cli_output("rollback", "shop/prices")
-    assert "kn-lambda rollback shop/prices 1" in await places.cli_output("get", "shop/prices")
+    assert "kn-lambda rollback shop/prices 1" in await places.cli_output("describe", "shop/prices")
     assert "the function can be restored" in await places.page("/functions/shop/prices")
     assert "is being restored" in await places.cli_output("rollback", "shop/prices", "1", "--no-wait")
 

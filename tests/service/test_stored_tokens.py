@@ -172,10 +172,12 @@ async def test_token_with_an_unknown_field_is_rejected_and_preserved(world):
 
 async def test_token_commands(world, terminal):
     kn = await terminal(world)
-    status, out, _ = await kn("token", "create", "ci", "--tenant", "acme", "--rights", "deploy", "--dry-run")
+    status, out, _ = await kn(
+        "token", "create", "ci", "--tenant", "acme", "--permissions", "deploy", "--dry-run"
+    )
     assert (status, "root/ci for tenant acme" in out, world.token_storage.document) == (0, True, "")
 
-    token = (await kn("token", "create", "ci", "--tenant", "acme", "--rights", "deploy"))[1].strip()
+    token = (await kn("token", "create", "ci", "--tenant", "acme", "--permissions", "deploy"))[1].strip()
     _, listing, _ = await kn("token", "ls")
     token_id = listing.splitlines()[1].split()[0]
     assert ("root/ci" in listing, token in listing) == (True, False)

@@ -300,7 +300,7 @@ async def test_limited_token_cannot_approve_secrets_of_a_permanent_stage(world):
 
 async def test_limited_token_and_its_tokens_change_only_temporary_stages(world, terminal):
     await deploy_all(world, "acme..pr-main/app")
-    command = ("token", "create", "ci", "--tenant", "acme", "--rights", "deploy", "--temporary-only")
+    command = ("token", "create", "ci", "--tenant", "acme", "--permissions", "deploy", "--temporary-only")
     kn = await terminal(world)
     assert "add --stage 'pr-*'" in (await kn(*command))[2]
     parent = (await kn(*command, "--stage", "pr-*"))[1].strip()

@@ -45,9 +45,9 @@ def replay_code_with_side_effects(
     until(lambda: kn("runs", "ls", folder.name, "--grep", '"price": 9', "-o", "json")[1].count("succeeded"))
 
     (folder / "parser.py").write_text(NEW.format(host=server[0], port=server[1], file=file))
-    status, output = kn("deploy", folder.name, "--try")
+    status, output = kn("deploy", folder.name, "--replay-test")
 
     assert status == Exit.WAITS, output
     assert "of the last 3 invocations, 2 return the same response, 1 differs (total)\n" in output
     assert '{"price": 7}: total: 15 instead of 14\n' in output
-    assert json.loads(kn("get", folder.name, "-o", "json")[1])["revision"] == 1
+    assert json.loads(kn("describe", folder.name, "-o", "json")[1])["revision"] == 1

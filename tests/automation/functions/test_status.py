@@ -203,7 +203,7 @@ def test_deployment_outcome_is_per_revision(found, revision, build, reason):
         "the state backend is missing 2 functions: a/f, a/g",
         "doctor",
     ),
-    ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events queued for a/slow", "get a/slow"),
+    ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events queued for a/slow", "describe a/slow"),
     ({"backlog": {"build-start": 200}}, "200 events queued for build-start", "doctor"),
     ({"dead_letters": 1, "poison": 2}, "1 event in the dead-letter queue", "dlq ls"),
     ({"poison": 2}, "2 events failed too many replays", "dlq ls --poison"),

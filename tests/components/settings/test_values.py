@@ -16,7 +16,7 @@ from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsEr
 from components.settings.scan import SCANNER_IMAGE
 from tests.components.every_key import EVERY_KEY, TABLE
 from tests.components.examples import ACCOUNT
-from tests.components.manifest_assertions import at, variables
+from tests.components.manifest_assertions import at
 from tests.components.pulumi_mocks import ROOT, configured, declare, parse
 from tests.docs.generate import stack_keys
 
@@ -219,35 +219,10 @@ def test_local_stack_shares_all_sources():
     )
 
 
-def test_try_stack_matches_try_manifests():
-    objects = yaml.safe_load_all((STACKS / "try.yaml").read_text())
-    manifests = {(one["kind"], one["metadata"]["name"]): one for one in objects}
-    config = yaml.safe_load((STACKS / "Pulumi.try.yaml").read_text())["config"]
-    keys = {key.removeprefix("knative-lambda:"): text for key, text in config.items()}
-    values = by_key(PlatformSettings.parse(keys, {"storageSecretAccessKey": object()}))
-
-    def container(name):
-        return manifests["Deployment", name]["spec"]["template"]["spec"]["containers"][0]
-
-    def address(name):
-        meta, spec = manifests["Service", name]["metadata"], manifests["Service", name]["spec"]
-        return f"{name}.{meta['namespace']}.svc.cluster.local:{spec['ports'][0]['port']}"
-
-    buckets = " ".join(values[f"storage{use}Bucket"] for use in ("Source", "Context", "State"))
-    assert (values["storageProvider"], values["registryProvider"]) == ("s3-compatible", "oci")
-    assert values["registryPushAddress"] == address("registry")
-    assert values["registryAddress"] == f"localhost:{container('registry')['ports'][0]['hostPort']}"
-    assert values["storageEndpoint"] == f"http://{address('storage')}"
-    env = variables(container("storage"))
-    assert values["storageAccessKeyId"] == env["ROOT_ACCESS_KEY"]
-    assert (values["storageRegion"] or values["awsRegion"]) == env["VGW_REGION"]
-    assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
-
-
 def test_stack_files_are_in_configured_directory():
     project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
     assert (project["name"], project["stackConfigDir"]) == ("knative-lambda", "stacks")
-    assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}
+    assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS}
 
 
 def test_reference_lists_every_key_once():

@@ -253,7 +253,7 @@ def test_startup_hints_work(home, terminal):
     rejected = terminal.run_command(approve.replace(" --context reviewer", ""), status=3)
     assert f"see: {approve}" in rejected
     terminal.run_command(approve)
-    terminal.wait_for_output('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
+    terminal.wait_for_output('"phase": "ready"', ".venv/bin/kn-lambda describe four-eyes -o json")
 
 
 def save_example(terminal, text, path):
