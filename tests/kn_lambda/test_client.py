@@ -56,11 +56,11 @@ def test_explains_error_responses_without_retry(found, status, reported, cli, se
 
 
 REMOTE_COMMANDS = (
-    "ls, describe f, history f, events f, why f, diff f, replay-test f, logs f, logs --correlation c, invoke f, "
+    "ls, describe f, history f, events f, why f, diff f, replay-test f, logs f, logs --correlation c, "
     "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
     "rollback f, delete f --yes, build ls, build logs build-1, build cancel f, runs ls, runs show r, "
     "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dlq ls, dlq show l, "
-    "dlq purge --yes, env restore"
+    "dlq purge --yes, env restore, invoke f"
 )
 
 

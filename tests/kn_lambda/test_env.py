@@ -254,7 +254,7 @@ def test_restore_plan_lists_actions_and_missing_secrets(lost, cli, kubectl):
 
 @pytest.fixture
 def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
-    """Run `secret` on a local API server, which bypasses the control plane. The function uses the key USED."""
+    """Run `secret` on a local API server, past the control plane. The function uses the key USED."""
     data = write_platform_files(home / "checkout/.local/run", server.url, local_api.url)
     context = json.loads(kubeconfig.read_text())["current-context"]
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))

@@ -1,10 +1,12 @@
 """Tests the overrides under `stages` in function.yaml."""
 
+import pytest
 import yaml
 from jsonschema import Draft202012Validator
 
 from automation.specs.schema import build_schema
 from automation.specs.variables import variables_of
+from kn_lambda.errors import CommandError
 from kn_lambda.project.function_checks import find_warnings, validate_locally
 from kn_lambda.project.function_yaml import read_manifest
 from tests.automation.tables import cases
