@@ -9,6 +9,7 @@ import yaml
 from rich.console import Console
 
 from components.settings import KEYS
+from components.settings.tenant_quotas import Quota
 from local import __main__, commands, stack_configuration
 from local.client import source_prefix
 from local.processes import Session, StartFailed
@@ -30,26 +31,24 @@ def read_settings(addresses, **overrides):
 
 
 def test_keys_reach_the_control_plane(here, write_stack):
-    write_stack(parserStartReply=False, schedulerUri="http://127.0.0.1:1", emits=["audit"], buildMaxFileMib=2)
+    write_stack(schedulerUri="http://127.0.0.1:1", emits=["audit"], buildMaxFileMib=2)
 
     settings = read_settings(here)
 
-    assert (settings.delivery.parser_start_reply, settings.delivery.emits) == (False, ("audit",))
+    assert settings.delivery.emits == ("audit",)
     assert (settings.delivery.scheduler_uri, settings.source_max_file_bytes) == ("http://127.0.0.1:1", 2**21)
 
 
-def test_only_the_new_defaults_isolate_tenants(here):
-    plain, new = read_settings(here), read_settings(here, defaults="v0.4")
+def test_tenants_are_isolated_and_limited_by_default(here):
+    settings = read_settings(here)
 
-    assert (plain.tenants.isolation, plain.tenants.quotas, plain.source_fallback) == (False, "", False)
-    assert (new.tenants.isolation, bool(new.tenants.quotas), new.source_fallback) == (True, True, True)
-    assert stack_configuration.load({"defaults": "v0.4"}).ignored_keys == ()
+    assert (settings.tenants.isolation, settings.quota_of("acme", Quota.FUNCTIONS)) == (True, 40)
 
 
 def test_command_line_overrides_the_file_and_the_file_overrides_defaults(write_stack):
     write_stack(engine="embedded", tenantIsolation=False)
 
-    settings = stack_configuration.load({"engine": "automation-api", "defaults": "v0.4"}).settings
+    settings = stack_configuration.load({"engine": "automation-api"}).settings
 
     assert (settings.engine, settings.tenants.isolation) == ("automation-api", False)
 
@@ -71,17 +70,6 @@ def failing_start(monkeypatch):
     monkeypatch.setattr(Session, "start", fail)
 
 
-@pytest.mark.parametrize(("defaults", "count"), [("", 1), ("v0.4", 1), ("v0.5", 0)])
-async def test_says_how_to_select_the_current_defaults(defaults, count, failing_start, tmp_path):
-    console = Console(file=(output := io.StringIO()), width=40)
-
-    await commands.demo(console, tmp_path, overrides={"defaults": defaults} if defaults else {})
-
-    notices = [line for line in output.getvalue().splitlines() if "has other defaults" in line]
-    assert len(notices) == count
-    assert all("--config defaults=v0.5" in line and "DEFAULTS=v0.5" in line for line in notices)
-
-
 async def test_warns_about_ignored_keys(write_stack, failing_start, tmp_path):
     write_stack()
     plain = stack_configuration.load()
@@ -96,11 +84,11 @@ async def test_warns_about_ignored_keys(write_stack, failing_start, tmp_path):
 @pytest.mark.parametrize(
     ("text", "flags", "message"),
     [
-        ("config: {eventingSharedTriggers: true}", [], "has no RabbitMQ"),
+        ("config: {eventingDelivery: triggers, defaults: v0.5}", [], "CHANGELOG.md"),
         ("config: {tenantIsolaton: true}", [], "did you mean tenantIsolation"),
-        ("config: {}", ["--defaults=0.4"], "defaults is '0.4'"),
+        ("config: {}", ["--config=defaults=v0.5"], "unknown key defaults"),
         ("config: {}", ["--engine=pulumi"], "engine is 'pulumi'"),
-        ("config: {defaults: 2026-01-01}", [], "defaults is not a plain value"),
+        ("config: {engine: 2026-01-01}", [], "engine is not a plain value"),
         ("config: {", [], "cannot read"),
         ("", [], "has no mapping `config`"),
     ],
@@ -124,8 +112,7 @@ def test_invalid_configuration_changes_nothing(here, text, flags, message, tmp_p
     ("keys", "folder"),
     [
         ({}, "global"),
-        ({"defaults": "v0.4"}, "global"),
-        ({"tenantIsolation": True}, "third-party/demo"),
+        ({"tenantIsolation": False}, "global"),
         ({"buildSourcePlace": "own"}, "third-party/demo"),
     ],
 )

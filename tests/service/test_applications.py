@@ -5,8 +5,6 @@ import shutil
 
 import pytest
 
-from components.settings.functions import FunctionSettings
-from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
 from components.settings.tenants import TenantSettings
 from kn_lambda.errors import Exit
 from kn_lambda.project.application_ids import identify
@@ -18,9 +16,6 @@ from tests.service.test_stages import send
 # ruff: noqa: F811 - the fixtures are imported
 
 DECLARED = {"handler.py": handler(0), "function.yaml": "spec: {on: [order.paid]}"}
-NEW_STACK = FunctionSettings(
-    ownership_check=RELEASE_DEFAULTS[CURRENT_DEFAULTS]["functionOwnershipCheck"] == "true"
-)
 
 
 @pytest.mark.parametrize(
@@ -130,7 +125,7 @@ async def test_prune_without_a_remote_deletes_only_after_a_confirmation(world, a
 
 
 async def test_existing_functions_are_adopted_and_clones_keep_them(start, app, tmp_path):
-    world = await start(settings={"functions": NEW_STACK})
+    world = await start()
     commit(app, "First version")
     await world.kn("deploy one two --no-wait")
     world.settle()
@@ -146,17 +141,16 @@ async def test_existing_functions_are_adopted_and_clones_keep_them(start, app, t
 
 
 @pytest.mark.parametrize("path", ["blog", "blog/one"])
-@pytest.mark.parametrize("is_new_stack", [True, False])
-async def test_replacing_a_function_of_another_application(path, is_new_stack, start, tmp_path):
-    world = await start(settings={"functions": NEW_STACK} if is_new_stack else {})
+async def test_replacing_a_function_of_another_application(path, start, tmp_path):
+    world = await start()
     await world.deploy_all()
     write_files(tmp_path / "blog", {"one/handler.py": handler(5), "feed/handler.py": handler(6)})
     line = f"deploy {tmp_path / path} --no-wait --quiet"
 
-    result = await world.kn(line, Exit.USAGE_ERROR if is_new_stack else Exit.DONE)
+    result = await world.kn(line, Exit.USAGE_ERROR)
 
     assert "acme/one belongs to the application shop" in result.err
-    assert world.state("acme/one").build.is_live != is_new_stack
+    assert not world.state("acme/one").build.is_live
     await world.kn(f"{line} --yes")
     assert world.state("acme/one").application == path.rpartition("/")[2]
 

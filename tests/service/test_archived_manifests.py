@@ -39,7 +39,7 @@ class Tools(Backend):
 
 @pytest.fixture
 def world(make):
-    return make(Tools, holder="rights=deploy", settings={"defaults": "v0.5"})
+    return make(Tools, holder="rights=deploy")
 
 
 async def test_cli_removes_the_files_settings_but_not_the_backends(world):

@@ -199,14 +199,13 @@ async def test_dry_run_in_the_wrong_place_deletes_nothing(world):
 
 
 @cases(
-    ("v0.5", {"suspended": False}, "deleted"),
-    ("v0.5", {"suspended": True}, "deleted"),
-    ("v0.5", {"suspended": True, "quotas": {}}, "suspended"),
-    ("v0.5", {}, "active"),
-    ("v0.4", {"suspended": False}, "active"),
+    ({"suspended": False}, "deleted"),
+    ({"suspended": True}, "deleted"),
+    ({"suspended": True, "quotas": {}}, "suspended"),
+    ({}, "active"),
 )
-async def test_resuming_does_not_create_a_deleted_tenant(defaults, fields, state, make):
-    world = make(Platform, settings={"defaults": defaults})
+async def test_resuming_does_not_create_a_deleted_tenant(fields, state, make):
+    world = make(Platform)
     await world.api.delete("/tenants/acme")
     await world.settle()
 
@@ -214,12 +213,11 @@ async def test_resuming_does_not_create_a_deleted_tenant(defaults, fields, state
     assert await world.settle() == state
 
 
-@cases(("v0.4", "acme"), ("v0.5", "knative-lambda-tenants-{environment}/acme"))
-async def test_remains_name_the_path_of_private_images(defaults, path, make):
-    world = make(Platform, settings={"defaults": defaults})
+async def test_remains_name_the_path_of_private_images(make):
+    world = make(Platform)
 
     report = (await world.api.delete("/tenants/acme?dry_run=true")).json()
 
     remains = {entry["kind"]: entry["message"] for entry in report["remains"]}
-    expected = f"{world.settings.registry}/{path.format(environment=world.settings.environment)}/"
+    expected = f"{world.settings.registry}/knative-lambda-tenants-local/acme/"
     assert f"images that you pushed to {expected} " in remains["external"]

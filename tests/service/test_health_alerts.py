@@ -154,22 +154,21 @@ async def test_dead_letters_are_a_condition_and_an_alert(owner, program, monkeyp
     assert await owner.settle() == ["tp1/p1 has no more dead letters"]
 
 
-@pytest.mark.parametrize("defaults", ["v0.4", "v0.5"])
-async def test_tenant_above_its_share_is_reported(owner, program, defaults):
-    program.configure(RELEASE_DEFAULTS=defaults, DLQ_MAX_LENGTH="2")
+async def test_tenant_above_its_share_is_reported(owner, program):
+    program.configure(DLQ_MAX_LENGTH="2")
     program.store_dead_letter("a", type=START_EVENT, source="network.notifi.tp1", subject="p1")
-    discards, client = defaults == "v0.5", client_of(owner.world)
+    client = client_of(owner.world)
 
-    assert ("tp1/p1 has failed events that are not kept" in await owner.wait(seconds=30)) == discards
-    assert ("DeadLetterShareExceeded" in await owner.list_reasons()) == discards
+    assert "tp1/p1 has failed events that are not kept" in await owner.wait(seconds=30)
+    assert "DeadLetterShareExceeded" in await owner.list_reasons()
     conditions = (await client.json("/status"))["conditions"]
     (condition,) = (each for each in conditions if each["reason"] == "DeadLetterShareExceeded")
     assert condition["title"] == "tp1/p1 is filling the dead-letter queue"
-    assert ("are not kept" if discards else "set `defaults: v0.5`") in condition["line"]
+    assert "are not kept" in condition["line"]
     assert "dlq purge --tenant tp1" in condition["remedies"][0]["command"]
 
     await client.post("/api/dlq/purge", json={"confirm": True})
-    assert ("tp1/p1 has room for dead letters again" in await owner.settle()) == discards
+    assert "tp1/p1 has room for dead letters again" in await owner.settle()
 
 
 async def test_missed_schedule_is_a_condition_and_an_alert(owner):

@@ -378,19 +378,15 @@ async def test_dropped_records_are_counted_and_shown_for_a_day(site, replica):
     assert "dropped_records" not in await client.json("/runs")
 
 
-@cases((True, None), (False, 7))
-async def test_start_events_are_counted_unless_the_broker_delivers_them(parser_start_reply, count, site):
-    site.reconfigure(
-        delivery=dataclasses.replace(site.settings.delivery, parser_start_reply=parser_start_reply)
-    )
+async def test_start_events_are_counted_from_the_records(site):
     replica, body = Replica(site), batch(invocations=10, start_events=7)
     for _ in range(2):  # a batch is resent if its response is lost
         await replica.post(body)
 
     metric = replica.client.metric
     assert metric("knative_lambda_reported_invocations_total") == 10
-    assert metric("cloudevents_received_total", type=START_EVENT, mode="binary") == count
-    assert metric("knative_lambda_events_total", event_type=START_EVENT, outcome="success") == (count or 0)
+    assert metric("cloudevents_received_total", type=START_EVENT, mode="binary") == 7
+    assert metric("knative_lambda_events_total", event_type=START_EVENT, outcome="success") == 7
 
 
 @cases(

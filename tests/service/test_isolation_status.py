@@ -17,7 +17,7 @@ from tests.service.clients import settings_of_app
 from tests.service.rest_harness import bearer, client_of
 from tests.service.tenant_harness import ACME, TOKEN_FILE
 
-ISOLATED = {"tenants": TenantSettings(isolation=True), "closed_url": "http://127.0.0.1:9", "defaults": "v0.5"}
+ISOLATED = {"closed_url": "http://127.0.0.1:9"}
 
 
 @pytest.fixture
@@ -40,10 +40,9 @@ def start(make):
 @cases(
     enforced=("enforced", {}, "enforced", Exit.DONE, "ok    network"),
     ignored=("ignored", {}, "ignored", Exit.FAILED, "fail  network…enableNetworkPolicy…Auto Mode"),
-    earlier_defaults=("ignored", {"defaults": "v0.4"}, "ignored", Exit.DONE, "note  network…Auto Mode"),
     unknown=("", {}, "unknown", Exit.DONE, "note  network…not known"),
     no_longer_checked=("enforced", {"closed_url": ""}, "unknown", Exit.DONE, "note  network…not known"),
-    off=("ignored", {"tenants": TenantSettings()}, "off", Exit.DONE, "ok    logs"),
+    off=("ignored", {"tenants": TenantSettings(isolation=False)}, "off", Exit.DONE, "ok    logs"),
 )
 async def test_result_is_reported(result, settings, state, exit_code, text, start, terminal, monkeypatch):
     for phase in ("plan", "deploy", "invoke", "send_event", "read_log"):  # tests/e2e runs these

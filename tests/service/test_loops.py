@@ -13,7 +13,6 @@ from automation.dead_letters.views import describe
 from automation.events.model import FunctionId
 from automation.invocations.chains import CHAIN, CHAIN_ATTRIBUTES, HOPS
 from automation.invocations.subscribers import Subscription
-from components.settings.functions import FunctionSettings
 from kn_common.system import REAL
 from tests.automation.dead_letters import test_dead_letters
 from tests.automation.tables import cases
@@ -22,7 +21,6 @@ from tests.service.messages import CALL, binary
 from tests.service.rest_harness import client_of
 from tests.waiting import eventually_async
 
-DETECTS = {"functions": FunctionSettings(loop_detection=True)}
 OLD_IMAGE = (HOPS,)
 
 
@@ -74,7 +72,7 @@ class Application:
     behind_an_allowed_one=({"a": "b", "b": "b"}, {"may_circle": "a"}, {"a": 1, "b": 8}, "tp1/b was not"),
 )
 async def test_loop_ends(emits, options, invocations, reason, make, has_consumer):
-    application = Application(make(settings=DETECTS), emits, has_consumer=has_consumer, **options)
+    application = Application(make(), emits, has_consumer=has_consumer, **options)
 
     assert await application.run("a") == invocations
     assert {(status, reason in error) for status, error in application.errors} == {(400, True)}
@@ -83,9 +81,7 @@ async def test_loop_ends(emits, options, invocations, reason, make, has_consumer
 @cases((CHAIN_ATTRIBUTES,), (OLD_IMAGE,))
 async def test_long_pipeline_is_no_loop(copied, make):
     names = "abcdefghijklmnopqrst"
-    application = Application(
-        make(settings=DETECTS), dict(zip(names, [*names[1:], ""], strict=True)), copied=copied
-    )
+    application = Application(make(), dict(zip(names, [*names[1:], ""], strict=True)), copied=copied)
 
     assert (await application.run("a"), application.errors) == (Counter(names), [])
 
@@ -99,7 +95,7 @@ async def test_existing_stack_limits_only_the_depth(copied, make):
 
 
 async def test_other_subscribers_get_the_stopped_event(make):
-    application = Application(make(settings=DETECTS), {"a": "a"})
+    application = Application(make(), {"a": "a"})
     application.subscribe("audit", "a")
 
     assert await application.run("a") == {"a": 8, "audit": 9}
@@ -107,7 +103,7 @@ async def test_other_subscribers_get_the_stopped_event(make):
 
 @cases(("", "allowLoop"), ("p1", "a chain of 100"))
 async def test_status_reports_the_loop_until_the_next_deployment(may_circle, reason, make):
-    world = make(settings=DETECTS)
+    world = make()
     await world.deploy()
     world.ready()
     client = client_of(world)
@@ -134,9 +130,8 @@ async def test_status_reports_the_loop_until_the_next_deployment(may_circle, rea
     assert "LoopStopped" not in [condition["reason"] for condition in await conditions()]
 
 
-@cases((DETECTS, {HOPS: "2", CHAIN: "a.b"}), ({}, {}))
-async def test_durable_run_continues_the_chain(settings, expected, make):
-    world, requests = make(settings=settings), []
+async def test_durable_run_continues_the_chain(make):
+    world, requests = make(), []
     handler = await deploy_refunds(world)
     world.functions.call = lambda *args: requests.append(json.loads(args[1].body)) or handler.call(*args)
     start = binary(CALL, source="network.notifi.shop", subject=REFUNDS.parser_id, hops="2", lambdachain="a.b")
@@ -144,4 +139,4 @@ async def test_durable_run_continues_the_chain(settings, expected, make):
     await client_of(world, {}).post_event(start, "/start-events")
 
     request = (await eventually_async(lambda: requests))[0]
-    assert {name: request[name] for name in CHAIN_ATTRIBUTES if name in request} == expected
+    assert {name: request[name] for name in CHAIN_ATTRIBUTES if name in request} == {HOPS: "2", CHAIN: "a.b"}

@@ -47,7 +47,7 @@ def store_invocation(program):
     custom_event=("order.paid", REFUSED, []),
 )
 async def test_doctor_names_the_tenant_also_after_a_purge(kind, status, tenants, world, program, terminal):
-    program.configure(RELEASE_DEFAULTS="v0.5", DLQ_MAX_LENGTH="2")
+    program.configure(DLQ_MAX_LENGTH="2")
     store_invocation(program)
     assert await list_tenants(world, program) == []
 

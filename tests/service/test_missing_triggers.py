@@ -14,8 +14,6 @@ from automation.errors import DependencyUnavailable
 from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from automation.invocations.subscribers import Subscription
 from components import naming
-from components.manifests.function import START_EVENT
-from components.settings.delivery import DeliverySettings
 from service.app import create_app
 from tests.automation import factories, fakes
 from tests.service.clients import settings_of_app
@@ -81,16 +79,9 @@ async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
     assert status != 0
 
 
-@pytest.mark.parametrize("has_replies", [True, False])
-async def test_start_trigger_is_required_only_for_start_replies(make, has_replies):
-    world = make(settings={"delivery": DeliverySettings(parser_start_reply=has_replies)})
-    use_triggers(world, {naming.event_trigger_name(START_EVENT): None})
-    assert len(await world.automation.live_status.find_unready_triggers()) == has_replies
-
-
 async def test_shared_triggers_replace_those_of_each_type(make):
-    world = make(settings={"delivery": DeliverySettings(eventing_shared_triggers=True)})
-    use_triggers(world, {naming.event_trigger_name(START_EVENT): None, naming.COMMANDS_TRIGGER: None})
+    world = make(settings={"environment": "dev"})
+    use_triggers(world, {BUILD_RESULTS: None, naming.COMMANDS_TRIGGER: None})
     (problem,) = await world.automation.live_status.find_unready_triggers()
     assert naming.COMMANDS_TRIGGER in problem
 

@@ -15,7 +15,7 @@ from automation.metering.lifetimes import PodLifetimes
 from components.manifests import invocation_records
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.functions import FunctionSettings
-from components.settings.release_defaults import TENANT_QUOTAS
+from components.settings.tenant_quotas import DEFAULTS as TENANT_QUOTAS
 from components.settings.tenants import TenantSettings
 from service.endpoints.record_endpoint import POD_HEADER
 from tests.automation.tables import cases, expect_error

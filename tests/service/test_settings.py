@@ -150,7 +150,7 @@ VARIABLES = [
     ("FUNCTION_IMAGE_SOURCES", "functions.image_sources", (), ("mirror.test/team", "localhost:5002"), "a b"),
     ("FUNCTION_OWN_SECRETS", "functions.own_secrets", False, True, None),
     ("FUNCTION_SHARED_SOURCES", "functions.shared_sources", (), ("shop", "https://github.com/*"), "*/shop"),
-    ("SOURCE_PLACE", "build.source_place", "", "own", None),
+    ("SOURCE_PLACE", "build.source_place", "own-first", "own", None),
     ("BUILD_PACKAGES_SECRET", "build.packages_secret", "", "package-credentials", None),
     ("FUNCTIONS_PROJECT", "project", "knative-lambda-functions", "project", "a b"),
     ("RUNTIMES_FOLDER", "runtimes_folder", ROOT / "runtimes", Path("/runtimes"), None),
@@ -169,7 +169,6 @@ VARIABLES = [
     ("SIGNATURE_KEYS_FILE", "http.signatures.keys_file", None, Path("/run/keys"), None),
     ("SIGNED_PATHS", "http.signatures.paths", SIGNED, ("/", "/events"), "/events,/healthz"),
     ("WEBHOOK_ORIGINS", "http.webhook_origins", (), ("grid.test",), None),
-    ("DEPLOY_MANAGES_TOKENS", "http.deploy_manages_tokens", True, False, None),
     ("CONSOLE", "http.console", False, True, None),
     ("DURABLE_PORT", "http.durable_port", 0, 8081, None),
     ("API_PORT", "http.api_port", 0, 8083, None),
@@ -268,7 +267,7 @@ def test_environment_sets_namespace_and_limits(reported, meant, builds, host, dr
     ("ECR_KMS_KEY_ARN", f"{KMS}:alias/images", "registry_kms_key_arn", f"{KMS}:alias/images"),
     ("EMIT_EVENTS", "none", "outbox_kinds", frozenset()),
     ("PYTHON_BASE_IMAGE", "", "build.python_image", ""),
-    ("SOURCE_PLACE", "", "build.source_place", ""),
+    ("SOURCE_PLACE", "", "build.source_place", "own-first"),
     ("SOURCE_MAX_FILES", "", "build.max_files", None),
 )
 def test_accepts_alternative_spellings(variable, text, name, value):

@@ -2,16 +2,16 @@
 
 import json
 import uuid
+from dataclasses import replace
 
 import pytest
 
+from components import naming
 from components.manifests.server_variables import SignatureSettings
 from components.settings.approval_rules import GateSettings
-from components.settings.tenants import TenantSettings
 from service.events import event_handler
 from service.http.cloudevents import serialize_message
-from tests.automation.conftest import CODE
-from tests.components.pulumi_mocks import parse
+from tests.automation.conftest import CODE, SETTINGS
 from tests.service.clients import Client, error_text
 from tests.service.messages import KEY, START, TYPE_PREFIX, alone_in_a_batch, binary, sign, structured
 from tests.service.tenant_harness import ACME, HELLO, TOKEN_FILE, client_for
@@ -26,10 +26,10 @@ MODES = pytest.mark.parametrize("mode", [structured, binary, alone_in_a_batch])
 
 @pytest.fixture
 def isolated(make, tmp_path):
-    def create(source_fallback=True, **options):
+    def create(place=naming.OWN_FIRST, **options):
         (tmp_path / "keys").write_text(f"{KEY}\n{ACME_KEY} tenant=acme\n")
         world = make(
-            settings={"tenants": TenantSettings(isolation=True), "source_fallback": source_fallback},
+            settings={"build": replace(SETTINGS["build"], source_place=place)},
             signatures=SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",)),
             **options,
         )
@@ -67,23 +67,28 @@ def read_location(world):
     return build and build.location.removeprefix(f"s3://{world.settings.source_bucket}/")
 
 
+async def test_own_place_has_no_fallback(isolated):
+    world = isolated(naming.OWN)
+
+    assert OWN in error_text(await send(world, "operator"), 422)
+    named = await send(world, "operator", create_event(data={"s3_prefix": SHARED}))
+    assert "is not allowed" in error_text(named, 400)
+
+
+@pytest.mark.parametrize("prefix", [SHARED, SHARED.rstrip("/")])
+async def test_operator_names_the_shared_folder_as_the_specification_does(isolated, prefix):
+    await send(world := isolated(), "operator", create_event(data={"s3_prefix": prefix}))
+
+    assert read_location(world) == SHARED
+
+
 @pytest.mark.parametrize(
-    ("keys", "expected"),
-    [
-        ({"defaults": "v0.4"}, "true"),
-        ({"defaults": "v0.4", "buildSourcePlace": "own"}, None),
-        ({"defaults": "v0.4", "tenantIsolation": "false"}, None),
-        ({"tenantIsolation": "true"}, None),
-    ],
+    "prefix", ["global/parser/", "global/parser/hello2/", "third-party/globex/parser/hello/"]
 )
-def test_fallback_needs_the_new_defaults(keys, expected):
-    settings = parse(environment="dev", awsAccountId="1" * 12, **keys)
+async def test_operator_names_no_other_folder(isolated, prefix):
+    response = await send(isolated(), "operator", create_event(data={"s3_prefix": prefix}))
 
-    assert settings.variables().get("SOURCE_FALLBACK") == expected
-
-
-async def test_existing_stack_has_no_fallback(isolated):
-    assert OWN in error_text(await send(isolated(source_fallback=False), "operator"), 422)
+    assert "is not allowed" in error_text(response, 400)
 
 
 @MODES

@@ -1,4 +1,4 @@
-"""With `defaults: v0.5`, a suspended tenant has no pods. The reference model covers its rollouts."""
+"""A suspended tenant has no pods. The reference model covers its rollouts."""
 
 from unittest.mock import Mock
 
@@ -16,7 +16,7 @@ from tests.service.test_tenant_management import JOB_START, Platform
 
 @pytest.fixture
 def world(make):
-    return make(Platform, settings={"defaults": "v0.5"})
+    return make(Platform)
 
 
 def list_kinds(world):
@@ -28,14 +28,13 @@ async def set_suspended(world, suspended):
     await world.settle()
 
 
-@cases(("v0.4", set()), ("v0.5", {"Service"}))
-async def test_service_is_deleted_after_deliveries_have_drained(defaults, deleted, make):
-    world = make(Platform, settings={"defaults": defaults})
+async def test_service_is_deleted_after_deliveries_have_drained(make):
+    world = make(Platform)
     await world.create("acme/app", scaling={"minReplicas": 1})
     world.ready()
     before = list_kinds(world)
     await world.put_tenant(suspended=True)
-    for seconds, expected in ((0, set()), (40, set()), (10, deleted)):
+    for seconds, expected in ((0, set()), (40, set()), (10, {"Service"})):
         world.clock.forward(seconds=seconds)
         world.automation.suspensions.run_once()
         assert (world.recorded.suspended, before - list_kinds(world)) == (True, expected)
@@ -116,9 +115,8 @@ async def test_running_job_is_evicted_by_a_suspension_but_not_by_a_pause(tries, 
     assert (admit_jobs(world), world.parts.runs.find(run).state) == (resumed, state)
 
 
-@cases(("v0.4",), ("v0.5",))
-async def test_resuming_rebuilds_the_image_that_a_restore_had_to_omit(defaults, make, terminal):
-    world = make(Platform, settings={"defaults": defaults})
+async def test_resuming_rebuilds_the_image_that_a_restore_had_to_omit(make, terminal):
+    world = make(Platform)
     await world.create("acme/app")
     world.ready()
     await set_suspended(world, True)
@@ -139,7 +137,7 @@ async def test_resuming_rebuilds_the_image_that_a_restore_had_to_omit(defaults, 
 
 
 async def test_gates_apply_to_a_stopped_function(make):
-    world = make(Platform, gates=GATES, settings={"defaults": "v0.5"})
+    world = make(Platform, gates=GATES)
     await world.create("acme/app")
     await set_suspended(world, True)
     assert (world.recorded.is_stopped, (await world.send(world.delete())).status) == (True, "parked")

@@ -51,14 +51,12 @@ def with_data(kind, text, **attributes):
 class Hops:
     """A control plane with one subscribed function, and the receivers of both callbacks."""
 
-    def __init__(self, make, defaults="v0.5"):
+    def __init__(self, make):
         self.scheduler, self.backend = Broker(), Broker()
         self.backend.send = lambda message: self.backend.sent.append(json.loads(message.body))
         sinks = {"scheduler": self.scheduler, "outcome_sink": self.backend}
         parts = {name: OutcomeSink(sink, CircuitBreaker(NEVER_OPEN)) for name, sink in sinks.items()}
-        self.world = make(
-            holder="rights=deploy", settings={"defaults": defaults}, parts=parts, max_body_bytes=MAX_API_BYTES
-        )
+        self.world = make(holder="rights=deploy", parts=parts, max_body_bytes=MAX_API_BYTES)
         self.world.roll_out()
         self.world.automation.subscribers.put(
             self.world.function, Subscription(json.dumps([{"type": MINED}]))
@@ -162,9 +160,8 @@ async def test_commands_attributes_and_anonymous_senders_keep_their_limits(make)
         assert {(await client.post_event(each, "/events")).status_code for each in messages} == {status}
 
 
-@pytest.mark.parametrize("defaults", ["v0.4", "v0.5"])
-async def test_returned_error_status_is_a_failure_with_the_new_defaults(make, defaults):
-    hops = Hops(make, defaults)
+async def test_returned_error_status_is_a_failure(make):
+    hops = Hops(make)
     for result, status in (
         ({"statusCode": 399, "body": [1]}, 399),
         ({"statusCode": 400, "body": [1]}, 400),
@@ -176,7 +173,7 @@ async def test_returned_error_status_is_a_failure_with_the_new_defaults(make, de
         ({"statusCode": 404, "url": "only data"}, 200),
     ):
         outcome, callback = await hops.report(json.dumps(result))
-        succeeded = status < 400 or defaults == "v0.4"
+        succeeded = status < 400
         assert (outcome["statusCode"], outcome["succeeded"], callback["succeeded"]) == (
             status,
             succeeded,
@@ -191,22 +188,20 @@ async def test_returned_error_status_is_a_failure_with_the_new_defaults(make, de
         assert callback["eventEntries"] == []
 
 
-@cases(("v0.4", []), ("v0.5", [1]))
-async def test_scheduler_gets_the_entries_of_a_string_body(defaults, entries, make):
-    hops, text = Hops(make, defaults), '{"eventEntries": [1]}'
+async def test_scheduler_gets_the_entries_of_a_string_body(make):
+    hops, text = Hops(make), '{"eventEntries": [1]}'
     for fields in (
         {"body": text},
         {"body": "[1]"},
         {"body": base64.b64encode(text.encode()).decode(), "isBase64Encoded": True},
     ):
         outcome, callback = await hops.report(json.dumps({"statusCode": 200, **fields}))
-        assert (callback["eventEntries"], outcome["result"]) == (entries, fields["body"])
+        assert (callback["eventEntries"], outcome["result"]) == ([1], fields["body"])
 
 
-@cases(("v0.4", True), ("v0.5", False))
-async def test_unreadable_entries_of_a_string_body_are_a_failure(defaults, succeeded, make):
-    hops = Hops(make, defaults)
-    for body, expected in ((json.dumps(nest(101)), succeeded), ("[text", True), ("1" * 5000 + "ff", True)):
+async def test_unreadable_entries_of_a_string_body_are_a_failure(make):
+    hops = Hops(make)
+    for body, expected in ((json.dumps(nest(101)), False), ("[text", True), ("1" * 5000 + "ff", True)):
         _, callback = await hops.report(json.dumps({"statusCode": 200, "body": body}))
         assert (callback["succeeded"], callback["eventEntries"]) == (expected, [])
 

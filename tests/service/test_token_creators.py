@@ -185,7 +185,7 @@ async def test_existing_tokens_stay_valid_and_doctor_lists_those_without_a_creat
 
 
 async def test_creating_tokens_is_a_permission_of_its_own(make):
-    world = make(deploy_manages_tokens=False)
+    world = make()
     world.write_tokens("name=root rights=deploy,tokens", f"{DAN} name=dan rights=deploy")
     [plain] = await create_chain(world, TOKEN, "plain")
     manager, child = await create_chain(world, TOKEN, "manager", "child", rights=["deploy", "tokens"])

@@ -46,7 +46,7 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
     with reserve_port() as port:
         url = f"http://127.0.0.1:{port}/outcomes"
         keys = {"outcomeCallbackUri": url, "outcomeCallbackKey": KEY, "functionSharedSources": "chain"}
-        async with platform(tmp_path, defaults="v0.5", **keys) as session:
+        async with platform(tmp_path, **keys) as session:
             created = await Terminal(capsys)("token create backend --permissions deploy --ttl 90d")
             installed.place["env"] |= {
                 "KN_LAMBDA_SERVER": session.addresses.service,
@@ -98,7 +98,7 @@ async def test_missed_results_are_recovered_until_their_function_is_deleted(tmp_
         url = f"http://127.0.0.1:{receiver.server_port}"
         keys = {"outcomeCallbackUri": url, "outcomeCallbackKey": KEY, "functionSharedSources": "chain"}
         try:
-            async with platform(tmp_path, defaults="v0.5", **keys) as session:
+            async with platform(tmp_path, **keys) as session:
                 client = Client(session.addresses.service, tokens_file(session.addresses).read_text())
                 await asyncio.to_thread(check_recovery, client, example, received)
         finally:

@@ -18,7 +18,6 @@ from components import naming
 from kn_lambda.config import local_platforms
 from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import Exit
-from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.client import Client
 from local.processes import Session
@@ -98,10 +97,7 @@ async def find_marker(session, tenant):
 @pytest.fixture
 async def session(tmp_path, monkeypatch):
     isolate_home(monkeypatch, tmp_path, tmp_path)
-    configuration = stack_configuration.load({"defaults": "v0.5"})
-    session = Session(
-        data=tmp_path / "run", cache=tmp_path / "cache", configuration=configuration, dead_letter_api=True
-    )
+    session = Session(data=tmp_path / "run", cache=tmp_path / "cache", dead_letter_api=True)
     try:
         await session.start()
         with local_platforms.advertise(tmp_path, state_folder(os.environ)):

@@ -58,10 +58,10 @@ def write_function(name, code, spec=""):
     Path(name, "function.yaml").write_text(f"spec: {{{spec}}}\n")
 
 
-async def test_events_example_passes_with_the_new_defaults(tmp_path, monkeypatch):
+async def test_events_example_passes(tmp_path, monkeypatch):
     isolate_home(monkeypatch, tmp_path, tmp_path)
 
-    async with platform(tmp_path, defaults="v0.5") as session:
+    async with platform(tmp_path) as session:
         assert await events_example.run(session.data, Console())
 
 
@@ -70,7 +70,7 @@ async def test_functions_keep_running_and_reach_only_their_tenant(tmp_path, monk
     kn = Terminal(capsys)
     write_function("sender", SENDER)
     write_function("listener", LISTENER, "on: [note.sent]")
-    async with platform(tmp_path):
+    async with platform(tmp_path, tenantIsolation="false"):
         for name in ("acme/sender", "acme/listener", "globex/listener"):
             await kn(f"deploy {name.partition('/')[2]} --name {name}")
 
@@ -80,8 +80,6 @@ async def test_functions_keep_running_and_reach_only_their_tenant(tmp_path, monk
     async def uses_publishing_endpoint():
         return (await send(id="probe", type="nobody.subscribes"))["url"].endswith("/publish/acme/sender")
 
-    config = stack_configuration._read_file() | {"tenantIsolation": "true"}
-    monkeypatch.setattr(stack_configuration, "_read_file", lambda: config)
     async with platform(tmp_path) as session, Client(session.addresses, session.token) as client:
         await eventually_async(uses_publishing_endpoint)
 
