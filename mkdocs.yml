@@ -79,7 +79,7 @@ nav:
       - operations/networking.md
       - operations/maintenance.md
       - operations/upgrade.md
-      - operations/upgrade-notes.md
+      - repository/CHANGELOG.md
       - operations/runtime-upgrades.md
       - operations/clusters.md
       - operations/operators.md

@@ -8,7 +8,6 @@ import pytest
 import yaml
 
 from components.settings import PlatformSettings
-from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from tests.infrastructure.layout import KUBERNETES_VERSION
 from tests.infrastructure.pulumi_cli import CLI_VERSION
 from tests.kind.installation import NAMESPACE, NODE_IMAGE, STACK_KEYS, Installation
@@ -65,9 +64,7 @@ def test_kind_job_uses_the_tested_versions():
 
 
 def test_kind_stack_keys_are_valid():
-    defaults = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
-
-    assert PlatformSettings.parse({"environment": "dev"} | defaults | STACK_KEYS).namespace == NAMESPACE
+    assert PlatformSettings.parse({"environment": "dev"} | STACK_KEYS).namespace == NAMESPACE
 
 
 def test_kind_job_ignores_the_settings_of_the_user(tmp_path, monkeypatch):

@@ -195,8 +195,9 @@ FIELDS: Final = {
         "resources: {requests: {cpu: 250m, memory: 256Mi}}",
     ),
     "resources.limits": Field(
-        "`cpu: {}`, `memory: {}`; the stack key `functionLimitsMillicores` raises the CPU limit, "
-        "to `1` in a new stack".format(*FunctionArgs.limits),
+        "`cpu: {}`, `memory: {}`; the stack key `functionLimitsMillicores` sets the CPU limit".format(
+            *FunctionArgs.limits
+        ),
         "resources: {limits: {cpu: '1', memory: 1Gi}}",
     ),
     "scaling": Field("see the fields below", "scaling: {minReplicas: 1, maxReplicas: 5}"),
@@ -213,7 +214,7 @@ FIELDS: Final = {
         "scaling.keepWarmSeconds",
         "scaling: {keepWarmSeconds: 600}",
         "scaling.md#keep-an-instance-warm",
-        default="`functionKeepWarmSeconds` for web functions outside previews (`300` in a new stack); "
+        default="`functionKeepWarmSeconds` for web functions outside previews (`300` by default); "
         "otherwise `0`",
     ),
     **_scalar(

@@ -15,7 +15,6 @@ from components.naming import ENVIRONMENTS
 from components.platform import Platform
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
-from components.settings.release_defaults import CURRENT_DEFAULTS, RELEASE_DEFAULTS
 from components.settings.stack_configuration import GROUPS, KEYS, Key, PlatformSettings
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "stack-keys.md"
@@ -32,7 +31,8 @@ and output of that stack. To set a key, run:
 pulumi config set --stack dev KEY VALUE
 ```
 
-- Only `environment` is always required. ECR also requires `awsEksCluster` or `awsAccountId`.
+- Only `environment` is always required. ECR also requires `awsEksCluster` or `awsAccountId`, and your own
+  S3-compatible storage `storageExpiry`.
 - Add `--secret` for keys of the type *secret*.
 - In the YAML file, keys have the prefix `knative-lambda:`.
 - Write a list as comma-separated values or as a YAML list.
@@ -41,17 +41,6 @@ pulumi config set --stack dev KEY VALUE
 - Key names use *third party* for a tenant, *calls* for invocations and *service* for the control plane.
 
 The [installation guide](../get-started/install-with-pulumi.md) shows the keys that most environments set.
-"""
-
-DEFAULTS = """\
-## Defaults by release
-
-The key `defaults` selects a column of this table, which replaces the defaults in the other sections. A stack
-with that key also [generates its first token](#stack-outputs), and never renames a bucket, repository or role
-unless a key sets the new name. `waitForReady` stays `false` if the stack neither builds nor names the control
-plane's image. The two CPU requests apply only to `dev`. `v0.5` also has
-[effects that no key reverts](../operations/upgrade-notes.md#changes-with-defaults-v05). For an existing
-stack, see [Adopt the current defaults](../operations/upgrade.md#adopt-the-current-defaults).
 """
 
 PROVIDER_KEYS = """\
@@ -85,7 +74,7 @@ class Section:
 
 
 SECTIONS = (
-    Section("Environment", "environment|defaults|namespace|engine"),
+    Section("Environment", "environment|namespace|engine"),
     Section("Installation", "installer|imageMirror|waitForReady"),
     Section(
         "Operators", "operators", "See [Operators](../operations/operators.md) for upgrades and removal."
@@ -108,7 +97,7 @@ SECTIONS = (
     ),
     Section(
         "Events and dead letters",
-        "eventing|consumer|parserStart|subscriber|broker|emits|sink|scheduler|outcome|deadLetter",
+        "eventing|consumer|subscriber|broker|emits|sink|scheduler|outcome|deadLetter",
         "See [Event types](event-types.md) for the events that the platform receives and publishes.",
     ),
     Section(
@@ -121,9 +110,7 @@ SECTIONS = (
         "function(KeepWarm|Limits|SafeToEvict|Tmp)",
         "See [Reduce cold starts](../operations/cold-starts.md) for their cost and their limits.",
     ),
-    Section(
-        "Functions", "function(Architecture|Image|Queue|Durable|Loop|Own|Connections|Https|Roles|Shared)"
-    ),
+    Section("Functions", "function(Architecture|Image|Queue|Own|Connections|Https|Roles|Shared)"),
     Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
     Section("Invocation history and function logs", "function(Calls|Loki)"),
@@ -138,7 +125,8 @@ SECTIONS = (
         "AWS account and IAM roles",
         "aws|(build|service)Role",
         "Deploying to AWS requires the AWS SDK. Install it with `make aws`. For credentials, endpoints and\n"
-        "tags, see the [provider keys](#kubernetes-and-aws-provider-keys).",
+        "tags, see the [provider keys](#kubernetes-and-aws-provider-keys). A bucket, repository or role keeps\n"
+        "its name unless a key sets a new one.",
         "Of the stacks with the same `environment`, account and region, only one can set `registryUpstream`.",
     ),
     Section(
@@ -161,7 +149,7 @@ SECTIONS = (
     ),
     Section(
         "Authentication, signatures and single sign-on",
-        "service(DeployManages|Api|Sign|Attestation|Webhook)|identity",
+        "service(Api|Sign|Attestation|Webhook)|identity",
         "See [Authentication](../operations/authentication.md) for tokens, permissions, signatures and\n"
         "single sign-on.",
     ),
@@ -244,12 +232,7 @@ TYPES_BY_PARSER: Mapping[object, str] = {
 
 def render() -> str:
     """Return the page as Markdown."""
-    changes = (
-        (f"`{name}`", *(f"`{row[name]}`" if name in row else "" for row in RELEASE_DEFAULTS.values()))
-        for name in RELEASE_DEFAULTS[CURRENT_DEFAULTS]
-    )
-    headers = ("Key", *(f"`{release}`" for release in RELEASE_DEFAULTS))
-    blocks = [INTRODUCTION, DEFAULTS, format_table(headers, changes)]
+    blocks = [INTRODUCTION]
     for section in SECTIONS:
         rows = [format_key(name, key) for name, key in KEYS.items() if re.match(section.keys, name)]
         table = format_table(("Key", "Type", "Default", "Description"), rows)
@@ -276,8 +259,7 @@ def format_key(name: str, key: Key) -> tuple[str, str, str, str]:
     return (
         f"`{name}`",
         overrides.get("Type") or describe_type(key),
-        (overrides.get("Default") or describe_default(key))
-        + ("; see [`defaults`](#defaults-by-release)" if name in RELEASE_DEFAULTS[CURRENT_DEFAULTS] else ""),
+        overrides.get("Default") or describe_default(key),
         description,
     )
 
