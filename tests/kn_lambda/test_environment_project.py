@@ -10,6 +10,7 @@ from importlib.metadata import PathDistribution, version
 import pytest
 import yaml
 
+from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import KEYS
 from kn_lambda import platform_code
 from kn_lambda.scaffolding import environment_project
@@ -143,5 +144,5 @@ def test_only_new_projects_have_the_current_defaults(tmp_path, stack):
     assert new == {
         **shipped,
         "knative-lambda:defaults": "v0.5",
-        "knative-lambda:rabbitmqImage": environment_project.NEW_RABBITMQ_IMAGE,
+        "knative-lambda:rabbitmqImage": NEW_RABBITMQ_IMAGE,
     }

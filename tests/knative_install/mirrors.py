@@ -12,9 +12,8 @@ from components.manifests import stores
 from components.manifests.image_mirror import mirrored
 from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
 from components.manifests.operator_objects import list_images
-from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE
+from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, NEW_RABBITMQ_IMAGE
 from components.settings.builds import EXECUTOR_IMAGE
-from kn_lambda.scaffolding.environment_project import NEW_RABBITMQ_IMAGE
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run
 from tests.infrastructure.layout import CACHE

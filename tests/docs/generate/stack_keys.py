@@ -125,8 +125,8 @@ SECTIONS = (
         "AWS account and IAM roles",
         "aws|(build|service)Role",
         "Deploying to AWS requires the AWS SDK. Install it with `make aws`. For credentials, endpoints and\n"
-        "tags, see the [provider keys](#kubernetes-and-aws-provider-keys). A bucket, repository or role keeps\n"
-        "its name unless a key sets a new one.",
+        "tags, see the [provider keys](#kubernetes-and-aws-provider-keys). A bucket, repository or role\n"
+        "keeps its name unless a key sets a new one.",
         "Of the stacks with the same `environment`, account and region, only one can set `registryUpstream`.",
     ),
     Section(
