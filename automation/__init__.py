@@ -9,7 +9,7 @@
 - The JSON that the control plane, the console and the CLI share: `api_types`.
 - Tenants: `tenants`, `stages`, `secrets`, `secret_rotation`, `quotas`, `metering` and `concurrency`.
   `policies` applies their rules to a change.
-- Maintenance: `background`, `retention` and `periodic`. Earlier releases: `compat`.
+- Maintenance: `background`, `retention` and `periodic`.
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the
 package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and `app` creates

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from automation.background.image_cleanup import Workloads
-from automation.background.renewals import Renewals
+from automation.background.renewals import Renewals, ReplicaLister
 from automation.builds.archive import Archive
 from automation.builds.build_starts import BuildSlots
 from automation.builds.built_images import BuiltImages, OwnImages
@@ -19,7 +19,6 @@ from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader
 from automation.builds.revision_code import RevisionCodeStore
-from automation.compat.replicas import ReplicaLister
 from automation.concurrency.resources import Resources
 from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId

@@ -31,7 +31,7 @@ def _managed_fields(value: Any) -> dict[str, Any]:
     return {f"f:{key}": {".": {}, **_managed_fields(item)} for key, item in items}
 
 
-def _make_pod(number: int, started: str, sends_records: bool) -> dict[str, Any]:
+def _make_pod(number: int, started: str) -> dict[str, Any]:
     name = f"f{number // _PODS_PER_FUNCTION}"
     args = function.FunctionArgs(
         function_name=f"lambda-bench-{name}",
@@ -41,7 +41,7 @@ def _make_pod(number: int, started: str, sends_records: bool) -> dict[str, Any]:
         image=f"registry.test/functions@sha256:{'0' * 64}",
         broker="",
         broker_url="",
-        sends_records=sends_records,
+        sends_records=True,
     )
     pod: dict[str, Any] = function.knative_service(args)["spec"]["template"]
     containers = pod["spec"]["containers"]
@@ -67,10 +67,10 @@ def _make_pod(number: int, started: str, sends_records: bool) -> dict[str, Any]:
     return pod
 
 
-def serve(count: int, line: str, sends_records: bool, parent: Connection) -> None:
+def serve(count: int, line: str, parent: Connection) -> None:
     """Send the server's URL to the parent process, and serve until this process is killed."""
     started = datetime.datetime.now(datetime.UTC)
-    pods = [_make_pod(number, f"{started:{_TIME}}", sends_records) for number in range(count)]
+    pods = [_make_pod(number, f"{started:{_TIME}}") for number in range(count)]
     reads = Counter[str]()
 
     async def list_or_watch(request: web.Request) -> web.Response:

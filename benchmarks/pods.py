@@ -47,11 +47,11 @@ def _capture_wrapper_line() -> str:
 
 
 @contextlib.contextmanager
-def _run_api_server(pods: int, line: str, *, sends_records: bool) -> Iterator[str]:
+def _run_api_server(pods: int, line: str) -> Iterator[str]:
     """Yield the kubeconfig of a stand-in with this many pods."""
     context = multiprocessing.get_context("spawn")
     reader, writer = context.Pipe(duplex=False)
-    server = context.Process(target=pod_api_server.serve, args=(pods, line, sends_records, writer))
+    server = context.Process(target=pod_api_server.serve, args=(pods, line, writer))
     server.start()
     try:
         cluster = {"name": "a", "cluster": {"server": reader.recv()}}
@@ -99,19 +99,17 @@ def measure_watch(kubeconfig: str) -> Measured:
     }
 
 
-def measure_logs(kubeconfig: str, replicas: int, *, has_loki: bool = False) -> Measured:
+def measure_logs(kubeconfig: str, replicas: int) -> Measured:
     """Measure the CPU seconds of a poll, in the busiest replica and in all together."""
-    store, cursor = None if has_loki else BucketLogStore(MemoryObjects()), MemoryScanCursor()
+    store, cursor = BucketLogStore(MemoryObjects()), MemoryScanCursor()
     with contextlib.ExitStack() as stack:
         collectors = [
             FunctionLogCollector(
                 stack.enter_context(_watch_pods(kubeconfig)),
                 store,
-                lambda entries: None,
                 state,
                 cursor,
                 REAL.now,
-                lambda function, invocations: None,
             )
             for _ in range(replicas)
         ]
@@ -129,12 +127,9 @@ def main() -> None:
     line, results = _capture_wrapper_line(), Measured()
     for pods in chosen.pods:
         for replicas in chosen.replicas:
-            with _run_api_server(pods, line, sends_records=True) as kubeconfig:
+            with _run_api_server(pods, line) as kubeconfig:
                 results[f"logs_{pods}_pods_{replicas}_replicas"] = measure_logs(kubeconfig, replicas)
-        with _run_api_server(pods, line, sends_records=False) as kubeconfig:
-            results[f"logs_{pods}_pods_of_old_images"] = measure_logs(kubeconfig, 1)
-        with _run_api_server(pods, line, sends_records=True) as kubeconfig:
-            results[f"logs_{pods}_pods_with_loki"] = measure_logs(kubeconfig, 1, has_loki=True)
+        with _run_api_server(pods, line) as kubeconfig:
             results[f"watch_{pods}_pods"] = measure_watch(kubeconfig)
     publish("pods", results, {name: TARGET for name in results if name.startswith("logs")})
 

@@ -19,13 +19,11 @@ from doctor import (
     capacity,
     cluster,
     environment,
-    name_collisions,
     network,
     nodes,
     object_storage,
     operators,
     other_environments,
-    outdated_wrappers,
     placement,
     public_addresses,
     retention,
@@ -83,8 +81,6 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "environment": environment.check_objects,
     tenant_isolation.SUBJECT: tenant_isolation.check,
     token_creators.SUBJECT: token_creators.check,
-    name_collisions.SUBJECT: name_collisions.check,
-    "public functions": outdated_wrappers.check,
 }
 _CLUSTER_CHECKS: Final = ("Kubernetes", availability.NODES, "Secrets at rest")
 """The checks that do not need the stack's objects."""

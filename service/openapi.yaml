@@ -1963,9 +1963,6 @@ components:
         unproven_runtime:
           anyOf: [{type: string}, {type: 'null'}]
           description: The runtime that the platform chose because the function names no version. Null once a revision has been ready.
-        deceivable: &deceivable
-          type: boolean
-          description: Whether a direct request can forge the history of the function's durable runs. The next build fixes this.
         cold_starts:
           type: object
           description: The invocations in the function's history, by their kind of start. Absent unless it was requested and the history can be read.
@@ -1993,7 +1990,7 @@ components:
               overdue: {type: boolean, description: Whether waiting is unlikely to help.}
             required: [host, waits_for_certificate, message, since, overdue]
           - {type: 'null'}
-        outdated_wrapper: {type: boolean, description: Whether the function is public and must be rebuilt to get the authentication fixes.}
+        outdated_wrapper: {type: boolean, description: Whether the function's public URL is closed until a rebuild replaces its runtime wrapper.}
         application: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the application that declares the function.}
         suspended: {type: boolean, description: Whether the function is paused or its tenant is suspended.}
         stopped: {type: boolean, description: Whether the function has no instances until its tenant is resumed.}
@@ -2404,7 +2401,6 @@ components:
                 description: The plan that is pending approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               renamed_to: *renamed_to
-              deceivable: *deceivable
               secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
               runtime: {type: string, description: 'The runtime of the latest revision, such as `python3.14`. Absent if it is unknown.'}
               application: {type: string, description: The ID of the application that declares the function. Absent if there is none.}

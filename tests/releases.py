@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
+PREVIOUS = "837ce19fe"
+"""The commit of the previous release, whose replicas run beside ours in a rolling update."""
 
 
 def extract_release(commit: str, folder: Path) -> Path:

@@ -152,7 +152,6 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     healed_at: str | None
     exposure: ExposureJson | None
     unproven_runtime: NotRequired[str | None]
-    deceivable: bool
     outdated_wrapper: bool
     suspended: NotRequired[bool]
     stopped: NotRequired[bool]
@@ -211,7 +210,6 @@ class FunctionSummaryJson(FunctionIdJson, QuotaUsageJson, FailureCountsJson, Las
     status: StatusJson
     why: str | None
     given_up: AbortedRolloutJson | None
-    deceivable: bool
     deployed: LatestDeploymentJson | None
     parked: PendingChangeJson | None
     desired_at: str | None

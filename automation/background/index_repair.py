@@ -23,19 +23,13 @@ _INDEX_DELAY: Final = datetime.timedelta(minutes=2)
 class IndexRepair:
     """The periodic task."""
 
-    def __init__(
-        self,
-        objects: ObjectStore,
-        runs: RunStore,
-        clock: Callable[[], datetime.datetime],
-        is_rolling_update: Callable[[], bool] = lambda: False,
-    ) -> None:
+    def __init__(self, objects: ObjectStore, runs: RunStore, clock: Callable[[], datetime.datetime]) -> None:
         self._objects = objects
         self._runs = runs
         self._clock = clock
         self._since = clock() - FAILURE_WINDOW
-        self._is_rolling_update = is_rolling_update
         self._may_lack_keys = True
+        """Only stored data of releases before 0.3.0 lacks keys, so one pass after the start adds them."""
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Return the number of added keys and failures. Raises DependencyUnavailable."""
@@ -43,12 +37,11 @@ class IndexRepair:
         added = self._runs.repair_summaries(self._since, should_stop)
         self._since = now - _INDEX_DELAY
         if self._may_lack_keys:
-            has_older_replicas = self._is_rolling_update()
             for index in (*record.INDEXES.values(), InvocationHistory.INDEX, entries.INDEX):
                 for key in index.find_missing_keys(self._objects):
                     if should_stop():
                         return added
                     self._objects.put(key, b"", "application/json")
                     added += 1
-            self._may_lack_keys = has_older_replicas
+            self._may_lack_keys = False
         return added

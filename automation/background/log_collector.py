@@ -1,4 +1,4 @@
-"""Collects function logs. For images that send no invocation records, it finds the invocations in the log.
+"""Collects function logs.
 
 Each replica reads the pod logs of its share of the functions every few seconds. An idle pod lives for 30
 seconds, so its last lines are read too. A quiet pod causes one storage request in four minutes. Lines that
@@ -6,30 +6,22 @@ another replica read but did not store are read again, if the pod still exists. 
 note.
 """
 
-import contextlib
 import datetime
 import heapq
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from automation.background import log_gaps
 from automation.background.replica_shares import ReplicaRegistry, Shares
-from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, revision_of, sends_records
 from automation.logs.stored_logs import DAY, HOUR, BucketLogStore
 from automation.periodic.periodic_tasks import Isolated, map_in_context
 from automation.periodic.task_leases import TaskCursor
-from automation.runs.failure_samples import PROCESS_ENDED, sample_failures
-from automation.runs.invocation_history import has_invocation_history, is_durable
-from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
-from automation.runs.record import FAILED, Entry
 from kn_common.system import REAL, System
 
 LOG_SECONDS: Final = 10.0
@@ -43,8 +35,6 @@ FLUSH_SECONDS: Final = 240
 """How long a running pod's lines are buffered. Meanwhile, queries read them from the pod."""
 UNREADABLE_FLUSH_SECONDS: Final = 60
 """The same for a pod whose log cannot be read."""
-INVOCATION_FLUSH_SECONDS: Final = 300
-"""How long a function's invocations are buffered. Meanwhile, queries read them from the pods."""
 FLUSH_CHARACTERS: Final = 256 * 1024
 MAX_BUFFERED_CHARACTERS: Final = 4 * 1024 * 1024
 """Buffer limit per pod while storage is unavailable. At the limit, reading pauses."""
@@ -52,15 +42,12 @@ MAX_OVERDUE_BYTES: Final = 64 * 1024 * 1024
 """Memory for the lines of all pods that could not be stored. Beyond it, the largest buffers are discarded."""
 MAX_RELEASED_PODS: Final = 200
 """Number of deleted pods whose data waits for the storage."""
-MAX_BUFFERED_FAILURES: Final = 200
-"""Number of one pod's failures that wait for the storage."""
 _LINE_BYTES: Final = 160
 """Memory that a line needs in addition to its text."""
 LEASE_DURATION: Final = datetime.timedelta(seconds=40)
 """Time after which other replicas take over from an unresponsive one."""
 MAX_UNREAD_SECONDS: Final = 30
 """Time for which Knative keeps a terminating pod. A deleted pod that was not read in it may have a gap."""
-_EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 _READERS: Final = 8
 CHARACTERS_PER_POLL: Final = 512 * 1024
 """Sustained read limit per pod and poll.
@@ -74,29 +61,20 @@ Json = Mapping[str, Any]
 
 
 class FunctionLogCollector:
-    """Polls the logs of function pods. If `store` is None, another system stores the lines.
-
-    `record` stores failed invocations, and `store_invocations` stores a function's latest invocations. Both
-    raise DependencyUnavailable.
-    """
+    """Polls the logs of function pods, and stores their lines."""
 
     def __init__(
         self,
         logs: PodLogs,
-        store: BucketLogStore | None,
-        record: Callable[[Iterable[Entry]], None],
+        store: BucketLogStore,
         find_state: Callable[[FunctionId], FunctionState],
         cursor: TaskCursor,
         now: Callable[[], datetime.datetime],
-        store_invocations: Callable[[FunctionId, Iterable[InvocationRecord]], None],
         system: System = REAL,
     ) -> None:
         self._system = system
-        self._store_invocations = store_invocations
-        self._stored_at: dict[FunctionId, float] = {}
         self._logs = logs
         self._store = store
-        self._record = record
         self._find_state = find_state
         self._now = now
         self._registry = ReplicaRegistry(cursor, now, LEASE_DURATION, system)
@@ -104,7 +82,6 @@ class FunctionLogCollector:
         self._pods: dict[str, _PodBuffer] = {}
         self._released: list[_PodBuffer] = []
         """Pods that are no longer read here, until their data is stored."""
-        self._events = defaultdict[FunctionId, OpenEvents](OpenEvents)
         self._readers = system.executor(_READERS, "pod-log")
         self._lock = system.lock()
 
@@ -116,7 +93,7 @@ class FunctionLogCollector:
         """
         with self._lock:
             shares = self._registry.renew(self._release)
-            existing = self._list_pods()
+            existing = {pod["metadata"]["name"]: pod for pod in self._logs.pods(None)}
             functions = {name: FunctionId.from_labels(pod) for name, pod in existing.items()}
             owned = set(filter(shares.owns, set(functions.values())))
             own = {name: pod for name, pod in existing.items() if functions[name] in owned}
@@ -156,19 +133,12 @@ class FunctionLogCollector:
                 self._registry.leave()
             self._readers.shutdown(wait=False, cancel_futures=True)
 
-    def _list_pods(self) -> dict[str, Json]:
-        """Return the pods whose logs some replica must read, by name."""
-        pods = self._logs.pods(None)
-        return {pod["metadata"]["name"]: pod for pod in pods if self._store or not sends_records(pod)}
-
     def _release(self, keeps: Callable[[FunctionId], bool]) -> None:
         """Stop reading the pods of all other functions, and store what was read from them."""
         lost = {function for function in {pod.function for pod in self._pods.values()} if not keeps(function)}
         self._released += [
             self._pods.pop(name) for name, pod in [*self._pods.items()] if pod.function in lost
         ]
-        for function in lost:
-            self._events.pop(function, None)
         for pod in self._released:
             pod.is_terminating = True
         if self._released:
@@ -177,20 +147,15 @@ class FunctionLogCollector:
     def _store_buffers(self) -> None:
         """Store the data that is due. Data that cannot be stored now waits for the next poll."""
         pods = [*self._pods.values(), *self._released]
-        self._record_failures(pods)
-        self._flush_invocations(pods)
         map_in_context(self._readers, lambda pod: pod.flush(self._store), [pod for pod in pods if pod.is_due])
-        self._released = [pod for pod in self._released if pod.has_buffered_data][-MAX_RELEASED_PODS:]
+        self._released = [pod for pod in self._released if pod.size][-MAX_RELEASED_PODS:]
         room = MAX_OVERDUE_BYTES
         for pod in sorted(pods, key=lambda pod: pod.size):
-            del pod.failed[:-MAX_BUFFERED_FAILURES]
             if pod.is_due and (room := room - pod.size) < 0:
                 pod.discard_lines()
 
     def _note_abandoned(self, existing: Mapping[str, Json], own: Mapping[str, Json], shares: Shares) -> None:
         """Add a note for each pod whose last lines were lost with another replica."""
-        if self._store is None:
-            return
         others = {name: pod for name, pod in existing.items() if name not in own}
         for pod in self._abandoned.update(others, existing, shares, self._now()):
             function, name = FunctionId.from_labels(pod), pod["metadata"]["name"]
@@ -221,17 +186,13 @@ class FunctionLogCollector:
                         is_plain_text=sends_records(pod),
                         resumes=name in last_line_times,
                     )
-                    self._pods[name] = _PodBuffer(
-                        name, function, self._events[function], reader, self._system
-                    )
+                    self._pods[name] = _PodBuffer(name, function, reader, self._system)
 
     def _last_stored_times(self, function: FunctionId, pods: Sequence[Json]) -> Mapping[str, int]:
         """Return the time of each pod's last stored line. Most pods are new or wrote in the last hour."""
         now = now_ns(self._system)
         earliest_start = min(_nanoseconds(pod["metadata"]["creationTimestamp"]) for pod in pods)
         last_line_times: Mapping[str, int] = {}
-        if self._store is None:
-            return last_line_times
         for lookback in (HOUR, DAY, now):
             last_line_times = self._store.last_line_times(function, max(earliest_start, now - lookback))
             if now - lookback <= earliest_start or all(
@@ -240,74 +201,15 @@ class FunctionLogCollector:
                 break
         return last_line_times
 
-    def _flush_invocations(self, buffers: Iterable["_PodBuffer"]) -> None:
-        """Store the buffered invocations of the functions that are due."""
-        cutoff = self._system.monotonic() - INVOCATION_FLUSH_SECONDS
-        self._stored_at = {
-            function: stored_at for function, stored_at in self._stored_at.items() if stored_at > cutoff
-        }
-        by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
-        for pod in (pod for pod in buffers if pod.calls):
-            by_function[pod.function].append(pod)
-
-        def flush_function(function: FunctionId) -> None:
-            pods = by_function[function]
-            if function not in self._stored_at or any(pod.is_terminating for pod in pods):
-                with (
-                    Isolated("failed to store invocations", kl_function=str(function)),
-                    _clear_unless_retryable([pod.calls.clear for pod in pods]),
-                ):
-                    self._store_invocations(
-                        function, [call for pod in pods for call in pod.calls.invocations()]
-                    )
-                    self._stored_at[function] = self._system.monotonic()
-
-        map_in_context(self._readers, flush_function, by_function)
-
-    def _record_failures(self, buffers: Iterable["_PodBuffer"]) -> None:
-        """Record the failed invocations that this poll found."""
-        by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
-        for pod in buffers:
-            if pod.failed:
-                by_function[pod.function].append(pod)
-        for function, pods in by_function.items():
-            with (
-                Isolated("failed to store failed invocations", kl_function=str(function)),
-                _clear_unless_retryable([pod.failed.clear for pod in pods]),
-            ):
-                self._record(sample_failures(entry for pod in pods for entry in pod.failed))
-
-
-@contextlib.contextmanager
-def _clear_unless_retryable(clear_callbacks: Iterable[Callable[[], None]]) -> Iterator[None]:
-    """Clear buffers after an attempt to store them, unless storage is unavailable.
-
-    After any other error the content is discarded, because it would fail again and block later content.
-    """
-    should_retry = False
-    try:
-        yield
-    except PlatformError:
-        should_retry = True
-        raise
-    finally:
-        for clear_buffer in () if should_retry else clear_callbacks:
-            clear_buffer()
-
 
 class _PodBuffer:
     """The data from one pod's log that is not stored yet."""
 
-    def __init__(
-        self, name: str, function: FunctionId, events: OpenEvents, reader: PodReader, system: System
-    ) -> None:
+    def __init__(self, name: str, function: FunctionId, reader: PodReader, system: System) -> None:
         self._system = system
         self.function = function
-        self.failed: list[Entry] = []
-        self.calls = PodInvocationBuffer(reader.revision)
         self._name = name
         self._reader = reader
-        self._failures = FailedInvocationParser(function, events)
         self._lines: list[PodLine] = []
         self._characters = 0
         self._read_budget = BURST_CHARACTERS
@@ -316,11 +218,6 @@ class _PodBuffer:
         self.restarts = 0
         self._read_to_end_at: float | None = None
         """When the last poll reached the end of the log. None if it did not."""
-
-    @property
-    def has_buffered_data(self) -> bool:
-        """Whether any data has not been stored yet."""
-        return bool(self._lines or self.failed or self.calls)
 
     @property
     def size(self) -> int:
@@ -361,18 +258,23 @@ class _PodBuffer:
                 and not should_stop()
             ):
                 lines, has_more = self._reader.read(restarts)
-                self._add(lines, pod)
+                self._add(lines)
             if not has_more:
                 self._read_to_end_at = self._system.monotonic()
 
-    def flush(self, store: BucketLogStore | None) -> None:
-        """Store the buffered lines."""
-        with (
-            Isolated("failed to store log lines", kl_function=str(self.function)),
-            _clear_unless_retryable([self._clear_lines]),
-        ):
-            if store:
-                store.put(self.function, self._lines)
+    def flush(self, store: BucketLogStore) -> None:
+        """Store the buffered lines. They stay in the buffer only if the storage is unavailable.
+
+        After any other error they would fail again, and block later lines.
+        """
+        with Isolated("failed to store log lines", kl_function=str(self.function)):
+            lines, characters = self._lines, self._characters
+            self._lines, self._characters = [], 0
+            try:
+                store.put(self.function, lines)
+            except PlatformError:
+                self._lines, self._characters = lines, characters
+                raise
 
     def discard_lines(self) -> None:
         """Replace the buffered lines with a note."""
@@ -381,33 +283,11 @@ class _PodBuffer:
     def _note(self, at: int, text: str) -> PodLine:
         return PodLine(at, self._name, self._reader.revision, text)
 
-    def _clear_lines(self) -> None:
-        self._lines, self._characters = [], 0
-
-    def _add(self, lines: Sequence[PodLine], pod: Json) -> None:
+    def _add(self, lines: Sequence[PodLine]) -> None:
         notes = [self._note(at - 1, log_gaps.DISCARDED) for at in self._reader.gaps]
         self._lines += heapq.merge(notes, lines, key=lambda line: line.at) if notes else lines
         self._characters += sum(len(line.text) + 1 for line in lines)
         self._read_budget -= self._reader.new_bytes
-        if not sends_records(pod):
-            self._find_invocations(lines, pod)
-
-    def _find_invocations(self, lines: Sequence[PodLine], pod: Json) -> None:
-        if has_invocation_history(pod):
-            self.calls.feed(lines, self._reader.invocation_records)
-        entries = list(self._failures.feed(lines))
-        process_exit = None
-        if any(entry.message == PROCESS_ENDED for entry in entries):
-            with Isolated("failed to parse a pod status", kl_pod=self._name):
-                process_exit = last_container_exit([pod], _EPOCH)
-        for entry in entries:
-            message = (
-                f"{entry.message}: {process_exit.why}"
-                if process_exit and entry.message == PROCESS_ENDED
-                else entry.message
-            )
-            is_attempt = entry.kind == FAILED and is_durable(pod)
-            self.failed.append(replace(entry, message=message, is_attempt=is_attempt))
 
 
 def _nanoseconds(timestamp: str) -> int:

@@ -17,7 +17,8 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.steps import JOB
 from automation.functions.inputs import Observation, Reconcile
-from automation.functions.program import function_program, replay_test_job
+from automation.functions.program import ADDRESS_TYPE, function_program, replay_test_job
+from automation.functions.public_access import has_outdated_wrapper
 from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster
 from automation.outbox.outbox import Outbox
@@ -96,6 +97,8 @@ class Reconciler:
         needs_update = snapshot.is_unfinished or (
             not awaits_renewal and self._has_resource_mismatch(state, snapshot)
         )
+        if state and ADDRESS_TYPE in snapshot.resources.values():  # It must not wait for its renewal.
+            needs_update |= has_outdated_wrapper(state)
         if state and state.deployment:  # A restored record can be older than that of its tenant.
             needs_update |= not self._tenants.is_applied(
                 state.function, suspended=state.suspended, shutdown=state.shutdown

@@ -12,9 +12,8 @@ update of the control plane, in which replicas with different settings would und
 import datetime
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Protocol
 
-from automation.compat.replicas import ReplicaLister, is_rolling_update
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import applied_settings
@@ -40,6 +39,23 @@ RETRY_DELAY: Final = datetime.timedelta(seconds=20)
 
 ApplyObservation = Callable[[FunctionId, Observation, str], bool]
 """Applies an observation if the stack still has the given version. Raises PlatformError."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replica:
+    """A running pod of the control plane."""
+
+    template_hash: str
+    """Identifies the pod's template, which has its image and its settings."""
+    stops_at: datetime.datetime | None = None
+    """The end of the grace period, if the pod is terminating."""
+
+
+class ReplicaLister(Protocol):
+    """Lists the pods of the control plane."""
+
+    def list_replicas(self) -> list[Replica]:
+        """Return the replicas that have not terminated. Raises PlatformError."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -119,7 +135,10 @@ class Renewals:
 
     def is_rolling_update(self) -> bool:
         """Whether replicas of the control plane may have different settings. Raises DependencyUnavailable."""
-        return is_rolling_update(self._replicas, self._clock())
+        now = self._clock()
+        # The pod of an unreachable node is listed long after the deadline of its deletion.
+        running = (one for one in self._replicas.list_replicas() if not one.stops_at or one.stops_at > now)
+        return len({replica.template_hash for replica in running}) > 1
 
     def _renew_next(self, apply: ApplyObservation, should_stop: Callable[[], bool]) -> int:
         due = self._list_due()

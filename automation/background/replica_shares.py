@@ -3,9 +3,6 @@
 Replicas register in a task's shared position. Each one publishes the list of replicas that it knows, which
 determines its claim by rendezvous hashing. A replica takes a function only when no other replica claims it.
 The previous owner therefore finishes its work first.
-
-Replicas of 0.2.0 and earlier use the same position as a lease for all functions. The registry is stored as
-the name of that lease's holder, so each release waits while the other one is active.
 """
 
 import contextlib
@@ -121,7 +118,7 @@ class ReplicaRegistry:
 
 
 def _parse_members(position: Position) -> dict[str, Member]:
-    """Return the registered replicas. There are none in a lease of an earlier release, or in invalid data."""
+    """Return the registered replicas. There are none in invalid data."""
     with contextlib.suppress(ValueError, TypeError, AttributeError):
         return {
             name: Member(name, datetime.datetime.fromisoformat(expires).astimezone(), (*{*peers, name},))

@@ -49,7 +49,6 @@ class Dispatcher:
         self._readers = BacklogReaders(replica, self._deliveries, self._tasks, self._intake.is_leader)
         self._stopping = asyncio.Event()
         self._first_count = asyncio.Event()
-        self._counted_queues = [self._queues.internal]
         self._progress = 0, replica.system.monotonic()
         """The number of settled messages, and the last time at which it grew or nothing waited."""
         self.stalled_seconds = 0.0
@@ -117,10 +116,8 @@ class Dispatcher:
 
     async def _consume(self, connection: AmqpConnection) -> None:
         config, queues = self._replica.config, self._queues
-        shared = queues.shared if await self._exists(queues.shared[0]) else []
-        for queue in (queues.internal, queues.leader, *queues.retries, queues.postponed, *shared):
+        for queue in (queues.internal, queues.leader, *queues.retries, queues.postponed):
             await queues.declare(connection, queue)
-        self._counted_queues = [queues.internal, *shared[:1]]
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
@@ -128,29 +125,11 @@ class Dispatcher:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
         self._first_count.set()  # A reconnection does not wait again.
-        for queue in (
-            queues.leader,
-            queues.internal,
-            *shared,
-            *([] if config.is_draining else [queues.events]),
-        ):
+        for queue in (queues.leader, queues.internal, *([] if config.is_draining else [queues.events])):
             prefetch = config.prefetch + (_DIRECTORY_PREFETCH if queue == queues.leader else 0)
             await connection.consume(queue, prefetch, partial(self._on_message, connection, queue))
         logger.info("consuming events from %s", config.queue)
         self.consuming = True
-
-    async def _exists(self, queue: str) -> bool:
-        """RabbitMQ closes the channel that asks for a missing queue, so this needs its own connection."""
-        connection = await AmqpConnection.open(self._replica.server)
-        try:
-            await connection.call(commands.Queue.Declare(queue=queue, passive=True))
-        except ConnectionError as error:
-            if "NOT_FOUND" not in str(error):
-                raise
-            return False
-        finally:
-            await connection.close()
-        return True
 
     async def _subscribe(
         self, connection: AmqpConnection, exchange: str, read: Callable[[bytes], None]
@@ -199,8 +178,7 @@ class Dispatcher:
                     await self._replica.publisher.publish(notice, self._queues.lost_outcomes)
 
     async def _count_replicas(self, connection: AmqpConnection) -> int:
-        states = [await self._queues.declare(connection, queue) for queue in self._counted_queues]
-        return int(max(state.consumer_count for state in states))
+        return int((await self._queues.declare(connection, self._queues.internal)).consumer_count)
 
     async def _has_waiting_events(self, connection: AmqpConnection) -> bool:
         queues = [self._queues.internal, *([] if self._replica.config.is_draining else [self._queues.events])]

@@ -9,7 +9,6 @@ from pamqp import commands
 
 from automation.consumer.amqp_connection import AmqpConnection
 from components.manifests.rabbitmq_topology import (
-    BACKLOG_INFIX,
     REPLICAS_INFIX,
     RETRY_INFIX,
     backlog_queue,
@@ -20,13 +19,12 @@ from components.manifests.rabbitmq_topology import (
 
 _RETRY_QUEUES: Final = 6
 """RabbitMQ expires only the first message of a queue, so each step of the backoff has its own queue."""
-_SHARED_BACKLOGS_PER_SERIAL_QUEUE: Final = 4
 
 
 class Queues:
     """The queues that belong to one events queue."""
 
-    def __init__(self, events_queue: str, shared_backlogs: int) -> None:
+    def __init__(self, events_queue: str) -> None:
         self.events = events_queue
         self.internal = internal_queue(events_queue)
         """For retries, replays, and events for which the events queue has no room. It has no limit."""
@@ -42,15 +40,6 @@ class Queues:
         """The exchange on which the dead-letter service announces its counts to all replicas."""
         self.lost_outcomes = f"{self.notices}-lost-outcomes"
         """The exchange on which the replicas tell each other which tenants have lost outcomes."""
-        prefix = events_queue + BACKLOG_INFIX
-        serial_queues = max(1, shared_backlogs // _SHARED_BACKLOGS_PER_SERIAL_QUEUE)
-        self._serials = [f"{prefix}serial-{number}" for number in range(serial_queues)]
-        self.shared = [
-            f"{prefix}large",
-            *(f"{prefix}{number}" for number in range(shared_backlogs)),
-            *self._serials,
-        ]
-        """The backlog queues of release 0.2.0. All of its replicas consume the first one."""
 
     def backlog(self, subscriber: str) -> str:
         """Return the queue of a subscriber's backlog."""
@@ -63,7 +52,7 @@ class Queues:
     async def declare(self, connection: AmqpConnection, queue: str) -> Any:
         """Create a queue unless it exists, and return its `message_count` and `consumer_count`."""
         arguments: dict[str, Any] = {"x-queue-type": "quorum"}
-        if queue == self.leader or queue in self._serials:
+        if queue == self.leader:
             arguments["x-single-active-consumer"] = True
         if queue in self.retries or queue == self.postponed:
             arguments |= {

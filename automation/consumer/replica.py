@@ -25,7 +25,7 @@ class Replica:
         self.config = config
         self.metrics = metrics
         self.system = system
-        self.queues = Queues(config.queue, config.backlog_queues)
+        self.queues = Queues(config.queue)
         self.publisher = ConnectionPool(server, 1)
         """RabbitMQ throttles a connection that publishes too fast, which must not delay acknowledgements."""
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)

@@ -108,7 +108,7 @@ def read_decision(
     if NO_SUBSCRIBERS_HEADER in response.headers:
         decisions[event.attributes["type"]] = ()
     if response.headers.get("content-type") != routing_decisions.MEDIA_TYPE:
-        return ()  # A control plane of an earlier release has published the start events.
+        return ()
     decision = RoutingDecision.decode(response.body)
     if decision.is_reusable:
         decisions[routing_decisions.origin_of(event.attributes)] = decision.functions

@@ -255,7 +255,6 @@ class RabbitmqSession:
         self._publish_channel: AbstractChannel | None = None
         self._query_channel: aiormq.abc.AbstractChannel | None = None
         self._opening = asyncio.Lock()
-        self._uses_internal_queue = False
         self._unacknowledged: set[int] = set()
 
     async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
@@ -273,15 +272,8 @@ class RabbitmqSession:
         return queue_scan.selected, queue_scan.complete
 
     async def target(self) -> ReplayTarget:
-        """See QueueSession. The consumer of an earlier release has no internal queue."""
-        if self._settings.internal_queue:
-            target = await self._inspect_queue(self._settings.internal_queue)
-            self._uses_internal_queue = target.takers > 0
-            if self._uses_internal_queue:
-                return target
-        return await self._inspect_queue(self._settings.target_queue)
-
-    async def _inspect_queue(self, queue: str) -> ReplayTarget:
+        """See QueueSession."""
+        queue = self._settings.internal_queue or self._settings.target_queue
         if self._query_channel is None or self._query_channel.is_closed:
             self._query_channel = await open_query_channel(self._connection)
         return await _inspect(self._query_channel, queue)
@@ -295,7 +287,7 @@ class RabbitmqSession:
                     self._connection, publisher_confirms=True, on_return_raises=True
                 )
         name, key = self._settings.target_exchange, message.routing_key
-        if self._uses_internal_queue:
+        if self._settings.internal_queue:
             name, key = "", self._settings.internal_queue
         exchange = await self._publish_channel.get_exchange(name, ensure=False)
         try:

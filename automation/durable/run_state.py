@@ -53,7 +53,7 @@ _LOST_MESSAGE: Final = "the control plane lost track of the invocation, so its r
 
 @dataclass(kw_only=True)
 class CurrentInvocation:
-    """The invocation in flight. Earlier versions cannot read a snapshot with additional fields."""
+    """The invocation in flight. A snapshot with an unknown field is ignored, so add none."""
 
     id: str
     """A secret, because tokens are derived from it. `invocation_id` gives the public ID."""
@@ -91,7 +91,7 @@ class Execution:
         self.renewed_at = begun.at
         """When the current invocation started, was confirmed, or recorded its last checkpoint."""
         self.answered_by: dict[str, str] = {}
-        """Who completed each callback. Stored separately, as earlier versions reject new operation fields."""
+        """Who completed each callback."""
         self.failures = 0
         """Consecutive invocations without a response."""
         root = Operation(id=run_id, type=EXECUTION, started_at=begun.at, input=data["input"], changed=1)

@@ -217,7 +217,7 @@ class DurableRuns:
                         waits = progress["waits_for"]
                         results.append((run, next(filter(is_blocked, waits), awaited_callback(waits))))
                         return
-                # A 0.1.0 replica ends runs without removing these markers.
+                # The run has ended or expired, and its marker was left behind.
                 self._starter.open_runs.set_awaiting_callback(function, run, asks=False)
 
         await asyncio.gather(*(self._read_with_timeout(read_next_open_run) for _ in runs[:_MAX_PROMPTS]))

@@ -1,10 +1,8 @@
 """Compares what was last applied to a function's objects with what the environment's settings require."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from automation.events.model import FunctionId
-from automation.function_stacks import compat
 from automation.function_stacks.records import Record
 from automation.functions.program import (
     OLD_INSTANCES,
@@ -22,27 +20,19 @@ def is_outdated(outputs: Mapping[str, Any], state: FunctionState, settings: Auto
     if state.deployment is None:
         return False
     required = environment_outputs(state, settings)
-    is_applied = all(outputs.get(name, "") == value for name, value in required.items())
-    return not is_applied or compat.has_unverified_outputs(outputs)
+    return any(outputs.get(name, "") != value for name, value in required.items())
 
 
-def needs_new_instances(
-    record: Record,
-    settings: AutomationSettings,
-    read_service: Callable[[FunctionId], Mapping[str, Any] | None],
-) -> bool:
+def needs_new_instances(record: Record, settings: AutomationSettings) -> bool:
     """Whether applying the recorded state leads to another Knative revision than the recorded one.
 
     Every update that applies objects writes the digest of its own template. The result is therefore false
-    afterwards, until the settings change again. Raises DependencyUnavailable.
+    afterwards, until the settings change again.
     """
-    state, snapshot = record.state, record.snapshot
-    if state.applied is None:
-        return False
-    required = template_digest(state, settings)
-    if compat.has_unverified_outputs(snapshot.outputs):
-        return _has_other_template(record, required) or compat.names_replaced_revision(state, read_service)
-    return bool(snapshot.outputs[TEMPLATE] != required)
+    state = record.state
+    return state.applied is not None and record.snapshot.outputs.get(TEMPLATE) != template_digest(
+        state, settings
+    )
 
 
 def reverts_template(
@@ -59,10 +49,7 @@ def reverts_template(
         return True
     if not record.is_behind or state.applied is None or state.rollout is not None:
         return False
-    return _has_other_template(record, template_digest(state, settings))
-
-
-def _has_other_template(record: Record, digest: str) -> bool:
+    digest = template_digest(state, settings)
     return any(template_digest_of(service) != digest for service in record.snapshot.services)
 
 

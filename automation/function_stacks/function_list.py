@@ -293,7 +293,6 @@ def summary(state: FunctionState) -> FunctionSummaryJson:
         "status": status.as_json(),
         "why": status.why or None,
         "given_up": description["given_up"],
-        "deceivable": state.has_forgeable_history,
         "deployed": describe_latest_deployment(state),
         "parked": {
             "plan_id": state.pending_approval.plan_id,

@@ -4,7 +4,6 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from automation.function_stacks.compat import is_created_from
 from automation.function_stacks.steps import JOB, Json, differences, merge_patch
 from automation.functions.plan_model import Difference
 from kn_common.kubernetes_client.kubeconfig import ConfigError
@@ -71,7 +70,18 @@ def is_written_by(live: Json, pending: Json) -> bool:
         return bool((live["metadata"].get("annotations") or {}).get(UPDATE_ID) == update_id)
     if creation_id := pending["inputs"].get("__creationId"):  # recorded by `engine`
         return bool((live["metadata"].get("annotations") or {}).get(_ENGINE_ID) == creation_id)
-    return is_created_from(live["metadata"], pending["inputs"]["metadata"], _MANAGER)
+    return _is_created_from(live["metadata"], pending["inputs"]["metadata"])
+
+
+def _is_created_from(live: Json, declared: Json) -> bool:
+    """Whether the platform created an object from a declaration, judging by the metadata of both.
+
+    Pulumi records pending operations without an update ID. Its provider appends a random suffix to the name
+    of the field manager.
+    """
+    managers = (entry.get("manager", "") for entry in live.get("managedFields") or ())
+    has_labels = (declared.get("labels") or {}).items() <= (live.get("labels") or {}).items()
+    return has_labels and any(manager.startswith(_MANAGER) for manager in managers)
 
 
 def uid_of(recorded: Json) -> str:

@@ -9,7 +9,7 @@ written its lease into the state therefore owns the stack until it releases the 
   it is the Knative Service, the event is reprocessed without its revisions. A finished Job is never
   recreated, because that would repeat the build. An object that someone else created is not touched.
 
-`pulumi`, `python -m engine` and 0.1.0 replicas take Pulumi's lock files and then read the state. The control
+`pulumi` and `python -m engine` take Pulumi's lock files and then read the state. The control
 plane therefore checks for locks before its first write and after its last one (see
 `kn_common/state_storage/stack_files.py`). A lock that appears in between may belong to a process that
 overwrites the record, so the event is reprocessed. If the storage ignores conditional writes, the control
@@ -25,7 +25,6 @@ from typing import Final
 
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
 from automation.function_stacks.checkpoint import Checkpoint, Json
-from automation.function_stacks.compat import lease_seconds
 from automation.function_stacks.objects import ObjectClient, ObjectGone, ObjectRequestFailed
 from automation.function_stacks.steps import JOB, plan_steps, step_of
 from automation.function_stacks.update import Update
@@ -43,6 +42,8 @@ from kn_common.state_storage.locks import StackMutexes
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
 
+_REMOVAL_LEASE_SECONDS: Final = 120
+"""Duration of the lease of a removal, which records none because it cannot be renewed."""
 _LOG: Final = logging.getLogger(__name__)
 
 ABANDONED_LOCK_SECONDS: Final = 900.0
@@ -235,7 +236,7 @@ def require_updatable(
         raise StackMoved(f"stack {ref.name} was modified concurrently by another process")
     if state.worker and state.worker["host"] != holder:
         age = storage.age(ref)
-        if age is not None and age < lease_seconds(state.worker):
+        if age is not None and age < state.worker.get("leaseSeconds", _REMOVAL_LEASE_SECONDS):
             raise StackBusy(f"stack {ref.name} is being updated by another process")
 
 

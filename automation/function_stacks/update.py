@@ -248,7 +248,6 @@ class Update:
 
     def _renew_lease(self) -> None:
         started = self._system.monotonic(), self._system.time()
-        # Version 0.2.0 reads `host`, and waits two minutes for any other host than its own.
         self._state.worker = {"host": self._holder, "leaseSeconds": LEASE_SECONDS}
         self._save(forced=False)
         self._renewed_at = started

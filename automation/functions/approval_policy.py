@@ -13,7 +13,7 @@ from automation.api_types.plans import PlanJson
 from automation.events.model import EventMeta, Reply, Sender
 from automation.functions.duplicates import SUPERSEDED, record_handled
 from automation.functions.pending_approval import PendingApproval
-from automation.functions.plan_ids import EXPIRED, REJECTED, basis_digest, is_basis_digest
+from automation.functions.plan_ids import EXPIRED, REJECTED, basis_digest
 from automation.functions.plan_model import Demand, Plan
 from automation.functions.plan_summary import SummaryLine
 from automation.functions.replies import PLAN
@@ -95,7 +95,7 @@ def new_pending_approval(
         plan_id=plan_id,
         base_version=plan.version,
         changes=plan.counts,
-        steps=recorded_steps(plan),
+        steps=tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:MAX_RECORDED_ITEMS]),
         rights_gained=tuple(map(str, plan.rights[0][:MAX_RECORDED_ITEMS])),
         by=meta.sender.name if meta.sender else "",
         senders=meta.sender.also if meta.sender else (),
@@ -107,11 +107,6 @@ def merge_senders(pending: PendingApproval, other: PendingApproval) -> PendingAp
     """Return an approval that the other approval's senders may not grant either."""
     new_senders = {other.by, *other.senders} - {"", pending.by, *pending.senders}
     return replace(pending, senders=(*pending.senders, *sorted(new_senders))) if new_senders else pending
-
-
-def recorded_steps(plan: Plan) -> tuple[str, ...]:
-    """Return a plan's first steps, as a pending approval records them."""
-    return tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:MAX_RECORDED_ITEMS])
 
 
 def denial_reason(
@@ -236,11 +231,7 @@ def update_pending_approval(
             return replace(decided, pending_approval=None)
         reason = f"superseded by {decided.handled[-1].type} {decided.handled[-1].id}"
         return _close_approval(decided, pending, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
-    digest = basis_digest(decided)
-    if is_basis_digest(pending.base_version):
-        outdated = digest != pending.base_version
-    else:
-        outdated = pending.outdated or digest != basis_digest(before)
+    outdated = basis_digest(decided) != pending.base_version
     return replace(decided, pending_approval=replace(pending, outdated=outdated))
 
 

@@ -110,7 +110,6 @@ def start_build(transition: Transition) -> Decision:
     spec = with_code(base, request)
     state = replace(
         transition.accept(spec),
-        wary=with_hash(state.wary, prepared.content_hash, state),
         strict_wrappers=with_hash(state.strict_wrappers, prepared.content_hash, state),
     )
     wants_replay_test = isinstance(event, FunctionDeploy) and event.tries

@@ -49,7 +49,6 @@ class Reason(enum.StrEnum):
     """Also applies to an environment."""
     VULNERABLE = "ImageVulnerable"
     DRIFT = "Drifted"
-    DECEIVABLE = "RebuildNeeded"
     OUTDATED_WRAPPER = "WrapperOutdated"
     BUILDING = "Building"
     TRYING = "Trying"

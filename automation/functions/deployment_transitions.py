@@ -64,8 +64,6 @@ def _deploy_promoted(transition: Transition, event: FunctionDeploy, promotion: P
     base = spec_changes.base_spec(before, request)
     spec = with_code(base, request)
     state = replace(transition.accept(spec), build=supersede(before.build, transition.now))
-    if content_hash in source.wary:
-        state = replace(state, wary=with_hash(state.wary, content_hash, state))
     if content_hash in source.strict_wrappers:
         state = replace(state, strict_wrappers=with_hash(state.strict_wrappers, content_hash, state))
     deployment = replace(
@@ -116,7 +114,6 @@ def delete(transition: Transition) -> Decision:
     serving = state.serving
     removed = serving and DeletedFunction(
         deployment=serving,
-        wary=state.wary,
         strict_wrappers=state.strict_wrappers,
     )
     tombstone = FunctionState(
@@ -190,7 +187,7 @@ def restore_deleted(transition: Transition) -> Decision:
         )
         raise InvalidEvent(f"cannot roll back {state.function}: it is {state.phase}; {remedy}")
     revived = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
-    revived = replace(revived, wary=removed.wary, strict_wrappers=removed.strict_wrappers)
+    revived = replace(revived, strict_wrappers=removed.strict_wrappers)
     restored = replace(removed.deployment, restored=0, reason=transition.reason or "restored after deletion")
     state = rollouts.start_rollout(transition, revived, restored)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))

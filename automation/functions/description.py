@@ -57,7 +57,6 @@ def describe(state: FunctionState) -> FunctionJson:
         "healed_at": _format_optional_time(state.healed_at),
         "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
         "unproven_runtime": _find_unproven_runtime(state),
-        "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "suspended": state.suspended,
         "stopped": state.is_stopped,

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from automation.api_types.plans import PendingApprovalJson
-from automation.functions.compat_plan_lines import summarize_plan_line
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,7 +26,7 @@ class PendingApproval:
     plan_id: str
     """ID of the plan, which is needed to approve it."""
     base_version: str = ""
-    """Digest of the function that the plan starts from. Earlier releases stored the stack's version."""
+    """Digest of the function that the plan starts from."""
     outdated: bool = False
     """Whether the function has changed since it was planned. If so, approval needs a new plan."""
     changes: Mapping[str, int]
@@ -58,7 +57,7 @@ class PendingApproval:
             "changes": dict(self.changes),
             "steps": list(self.steps),
             "rights_gained": list(self.rights_gained),
-            "summary": list(map(summarize_plan_line, self.summary)),
+            "summary": list(self.summary),
             "approve": self.approval_instructions,
         }
 

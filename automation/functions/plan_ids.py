@@ -30,17 +30,11 @@ DECLINED_STATUSES: Final = frozenset({EXPIRED, REJECTED})
 """After such an event, its plan ID is invalid. An identical event needs a new approval."""
 
 _BASIS_PREFIX: Final = "function-"
-"""Prefix of `basis_digest`. The first two 0.1.0 releases recorded the stack's version instead."""
 
 
 def basis_digest(state: FunctionState) -> str:
     """Return a digest of the function that a plan starts from."""
     return _BASIS_PREFIX + json_digest(_approver_view(state))
-
-
-def is_basis_digest(text: str) -> bool:
-    """Whether a string is a result of `basis_digest`."""
-    return text.startswith(_BASIS_PREFIX)
 
 
 def plan_id(function: FunctionId, contents: Sequence[object]) -> str:
@@ -77,7 +71,7 @@ def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan
             ended.deployment.content_hash if ended.deployment else None,
             describe_configuration(ended.configuration),
             list(canary),
-            [gained, []],  # the shape that earlier releases have digested
+            [gained, []],  # Records store this digest, so its input keeps its shape.
             costs,
             sorted(f"{step.op} {step.type} {step.name}" for step in removals),
         ]
@@ -101,7 +95,7 @@ def _approver_view(state: FunctionState) -> dict[str, Any]:
         "refused": next(
             (handled.id for handled in reversed(state.handled) if handled.status in DECLINED_STATUSES), None
         ),
-        # IDs from earlier releases do not include Jobs.
+        # Stored IDs of plans without Jobs lack this key.
         **({"jobs": vars(state.spec.jobs)} if state.spec.jobs else {}),
     }
 

@@ -44,7 +44,7 @@ _INVOCATION_FAILED_MESSAGE: Final = "the event was not handled"
 """What the wrapper logs for a failed invocation, including one that crashed the previous process."""
 _MAX_MESSAGE_CHARACTERS: Final = 300
 INVOCATION_RECORD_SUFFIX: Final = '","level":"info","logger":"wrapper","message":"calls"}'
-"""Suffix of the lines in which runtimes emit invocation records.
+"""Suffix of the lines in which images from before 0.3.0 write invocation records.
 
 They are not logs, and access to them is restricted.
 """

@@ -11,9 +11,9 @@ def public_url(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the address at which a function is currently reachable from outside, or "".
 
     Only the wrapper of a public revision protects the address. Each revision that may get traffic must
-    therefore be public and be known to have a wrapper.
+    therefore be public and be known to have a wrapper that cannot be bypassed.
     """
-    if state.suspended or access.current_policy(state).public is None:
+    if state.suspended or access.current_policy(state).public is None or has_outdated_wrapper(state):
         return ""
     routable = access.routable(state)
     if not routable or not all(
@@ -25,12 +25,13 @@ def public_url(state: FunctionState, settings: AutomationSettings) -> str:
 
 def has_outdated_wrapper(state: FunctionState) -> bool:
     """Whether a public function runs a platform-built image whose wrapper can be bypassed."""
-    return access.current_policy(state).public is not None and any(
-        deployment.configuration.public
-        and deployment.content_hash
-        and deployment.content_hash not in state.strict_wrappers
-        for deployment in access.routable(state)
-    )
+    if access.current_policy(state).public is None:
+        return False
+    # A later deployment may name such an image in `source.image`.
+    hashes = {each.image: each.content_hash for each in state.deployments if each.content_hash}
+    public = (each for each in access.routable(state) if each.configuration.public)
+    built = filter(None, (each.content_hash or hashes.get(each.image) for each in public))
+    return any(content_hash not in state.strict_wrappers for content_hash in built)
 
 
 def is_guarded(deployment: Deployment) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.api_types.rollouts import VerdictJson
-from automation.functions.error_texts import NOT_RUN_PREFIX, NOT_RUN_PREFIXES, error_class
+from automation.functions.error_texts import NOT_RUN_PREFIX, error_class
 from monitor.trial.comparison import DIFFERS, FAILS, FIXED, SAME, UNJUDGED
 
 _PHRASES: Final = {
@@ -137,11 +137,8 @@ def summarize(kind: str, detail: str) -> str:
 
 def summarize_failure(failure: str) -> str:
     """Return why a replay test failed, without the text of an exception in the replay program."""
-    for prefix in NOT_RUN_PREFIXES:
-        if failure.startswith(prefix):
-            cause = failure.removeprefix(prefix)
-            return NOT_RUN_PREFIX + (error_class(cause) or cause)
-    return failure
+    cause = failure.removeprefix(NOT_RUN_PREFIX)
+    return failure if cause == failure else NOT_RUN_PREFIX + (error_class(cause) or cause)
 
 
 def _summarize_field(path: str) -> str:

@@ -557,10 +557,6 @@ def _advance(
         # The rollout is complete only when Knative has moved the traffic as well.
         released = replace(rollout, percent=(*rollout.steps, ALL_TRAFFIC)[0], steps=rollout.steps[1:])
         return replace(state, rollout=replace(released, began_at=now, failure=""))
-    if rollout.percent < ALL_TRAFFIC and _restricts_access(state):  # started by an earlier release
-        return replace(
-            state, rollout=replace(rollout, percent=ALL_TRAFFIC, steps=(), step_at=None, began_at=now)
-        )
     if rollout.step_at is None:
         started = replace(rollout, step_at=now, failure="")
         if rollout.percent == ALL_TRAFFIC:

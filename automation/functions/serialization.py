@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar, cast, get_args, get_origin, get_type_hin
 
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
-from automation.functions import compat
+from automation.functions import record_layout
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.spec import Spec
 from automation.functions.state import STORED_AS, FunctionState
@@ -24,10 +24,10 @@ from automation.functions.state import STORED_AS, FunctionState
 VERSION: Final = 1
 
 _TOP_LEVEL_APPROVAL_FIELDS: Final[dict[str, Any]] = {"by": "", "senders": (), "summary": ()}
-"""Pending approval fields that are stored outside `parked`, where older replicas reject unknown fields."""
+"""Pending approval fields that are stored outside `parked`."""
 
 _CONVERTED_FIELDS: Final = ("build", "deployment", "previous", "rollout", "trial", "removed", "authors")
-"""The fields whose stored layout differs from their types. See `compat`."""
+"""The fields whose stored layout differs from their types. See `record_layout`."""
 
 RECORD: Final = "record"
 """Name of the stack output that holds the state."""
@@ -52,10 +52,10 @@ def dumps(state: FunctionState) -> str:
         **_fields(state),
         **{name: value for name, value in approval_fields.items() if value},
     }
-    if not state.suspended:  # The first releases reject a field that they do not know.
+    if not state.suspended:
         del data["suspended"]
     data |= {name: json.loads(encode(data[name])) for name in _CONVERTED_FIELDS if name in data}
-    compat.write_record(data, json.loads(encode(state.spec)))
+    record_layout.write_record(data, json.loads(encode(state.spec)))
     return encode(data)
 
 
@@ -79,7 +79,7 @@ def loads(text: str) -> FunctionState:
         approval_fields = {name: data.pop(f"parked_{name}", ()) for name in _TOP_LEVEL_APPROVAL_FIELDS}
         if "parked" in data:
             data["parked"] |= {name: value for name, value in approval_fields.items() if value}
-        compat.read_record(data)
+        record_layout.read_record(data)
         state: FunctionState = _from_json(FunctionState, data)
         return state
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -101,7 +101,6 @@ def _to_json(value: Any) -> Any:
     if isinstance(value, datetime.datetime):
         return value.astimezone(datetime.UTC).isoformat()
     if isinstance(value, FunctionId):
-        # Earlier releases cannot read a third item, so they never apply the record under the default name.
         return [value.third_party_id, value.parser_id, *([value.name] if value.is_renamed else [])]
     if isinstance(value, PendingApproval):
         value = replace(value, **_TOP_LEVEL_APPROVAL_FIELDS)

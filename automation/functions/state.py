@@ -2,7 +2,7 @@
 
 The function's stack stores the state. It holds no secrets, only the data that decisions need: deployments,
 the latest build, the time of the last event that changed the function, and recently handled events. Field
-names are part of the stored format, apart from the conversions in `compat`.
+names are part of the stored format, apart from the conversions in `record_layout`.
 """
 
 import base64
@@ -266,10 +266,7 @@ class Deployment:
     redacts_secrets: bool | None = None
     """Whether its wrapper needs the names of secrets. Others get none, so an upgrade creates no revisions."""
     proxy: Proxy | None = None
-    """The proxy in front of a Dockerfile's program.
-
-    The handler remains `Dockerfile`, so that an earlier release, which ignores the proxy, closes the address.
-    """
+    """The proxy in front of a Dockerfile's program. The handler remains `Dockerfile`."""
     deployed_at: datetime.datetime
     number: int = 0
     """Number of the deployment, starting at 1. It is 0 if an older version recorded it."""
@@ -519,7 +516,6 @@ class DeletedFunction:
 
     deployment: Deployment
     """The deployment that was serving traffic."""
-    wary: tuple[str, ...] = ()
     strict_wrappers: tuple[str, ...] = ()
 
 
@@ -583,15 +579,10 @@ class FunctionState:
     """The image that the next build may reuse, or None."""
     reuse: ImageReuse | None = None
     """How the latest build reuses an image, or None for a full build."""
-    wary: tuple[str, ...] = ()
-    """Content hashes of images whose wrapper authenticates the platform's invocations by their token.
-
-    Images built before version 0.2.0 trust an invocation's data.
-    """
     strict_wrappers: tuple[str, ...] = ()
     """Content hashes of images whose wrapper requires evidence that a request is internal.
 
-    In images built by version 0.2.0, a request header can bypass the authentication of a public function.
+    In older images, a request header can bypass the authentication, so their public address stays closed.
     """
     probed: int | None = None
     """Number of the latest deployment that has passed the probe of `automation.rollouts.public_probe`."""
@@ -703,17 +694,6 @@ class FunctionState:
     def is_durable(self) -> bool:
         """Whether invocations start durable runs."""
         return self.serving is not None and self.serving.configuration.durable is not None
-
-    @property
-    def has_forgeable_history(self) -> bool:
-        """Whether a direct caller of a durable function can forge a run's history."""
-        return any(
-            deployment.configuration.durable
-            and deployment.content_hash
-            and deployment.content_hash not in self.wary
-            for deployment in (self.deployment, self.serving)
-            if deployment
-        )
 
     @property
     def deployments(self) -> tuple[Deployment, ...]:

@@ -18,7 +18,7 @@ from automation.api_types.status import StatusJson
 from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
-from automation.functions.error_texts import NOT_RUN_PREFIXES
+from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.missed_work import (
     DeadLetterReport,
     dead_letter_conditions,
@@ -287,7 +287,7 @@ def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
     keep = rollback_remedy(description, description["revision"], f"Keep revision {description['revision']}")
     view = Remedy(label="View test results", command=f"replay-test {name}", page=f"functions/{name}/trial")
     verdict = replay_test["verdict"]
-    was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
+    was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIX)
     retry = [Remedy(label="Retry the replay test", command="deploy --replay-test")] if was_not_run else []
     upgrade = _name_upgrade(description, replay_test["build_id"])
     has_results = verdict and any(verdict["calls"].values())
@@ -650,17 +650,9 @@ def _risk_conditions(description: FunctionJson) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.OUTDATED_WRAPPER,
             level=Level.ASKS,
-            title="The function is public and its runtime wrapper is outdated",
-            cause="callers can bypass its authentication until it is rebuilt",
+            title="The public URL is closed until the function is rebuilt",
+            cause="its image has an outdated runtime wrapper, whose authentication callers can bypass",
             remedies=(rebuild,),
-        )
-    if description.get("deceivable"):
-        yield Condition(
-            reason=Reason.DECEIVABLE,
-            level=Level.ASKS,
-            title="The function was built by an earlier release",
-            cause="a direct request can forge the history of its runs until it is redeployed",
-            remedies=(Remedy(label="Redeploy", command=f"deploy FOLDER --name {name}"),),
         )
 
 

@@ -5,12 +5,10 @@ then. Once the quota has room, the monitor therefore changes an annotation of th
 to the pod template, so the Deployment starts a rolling update, whose first pod is created at once.
 """
 
-import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.capacity import assess_capacity, find_starting_revisions, has_room
 from automation.functions.pod_status import Json
@@ -22,8 +20,6 @@ CAPACITY_SECONDS: Final = 4.0
 RETRY: Final = "lambda.knative.dev/retry"
 """Knative updates an annotation of an existing Deployment only if its key contains `knative.dev/`."""
 MAX_RETRIES_PER_RUN: Final = 50
-
-_LOG: Final = logging.getLogger(__name__)
 
 
 @dataclass
@@ -57,11 +53,7 @@ class CapacityMonitor:
 
     def _find_outdated(self, revisions: Mapping[str, Json]) -> set[str]:
         """Return the names of the Revisions that report a quota that is no longer full."""
-        try:
-            quotas = self.list_quotas() if revisions else ()
-        except DependencyUnavailable as error:  # The Role of an earlier release does not allow it.
-            _LOG.warning("failed to list the resource quotas", extra={"kl_error": error.message})
-            return set()
+        quotas = self.list_quotas() if revisions else ()
         return {name for name, revision in revisions.items() if has_room(revision, quotas)}
 
     def _retry(self, revisions: Sequence[Json]) -> None:

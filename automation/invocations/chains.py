@@ -2,9 +2,6 @@
 
 Each start event extends the chain, and the runtime wrappers copy it to the events that the handler emits or
 returns. `hops` has its length. `lambdachain` has a short hash of each function in it.
-
-The wrappers of earlier releases copy only `hops`. Once a chain is known to have lost `lambdachain`, the
-hashes therefore travel in `hops`, after the number and a colon.
 """
 
 import functools
@@ -27,8 +24,6 @@ MAX_RECURRENCES: Final = 8
 """How often one function may run in a chain. If it publishes two events each time, it runs 255 times."""
 _AFTER_FAILURE: Final = "failure"
 """Follows the link of a function that was invoked for the failure of another."""
-_SHORT_HOPS: Final = 3
-"""Shorter chains are never inspected, so most events of earlier images keep a plain number in `hops`."""
 
 
 class Chain(NamedTuple):
@@ -36,27 +31,19 @@ class Chain(NamedTuple):
 
     hops: int
     links: tuple[str, ...]
-    """The `link_of` each invoked function, oldest first. Earlier images may have lost the first ones."""
-    is_in_hops: bool
-    """Whether the links travel in `hops`."""
+    """The `link_of` each invoked function, oldest first. Images from before 0.3.0 drop them."""
 
     @classmethod
     def of(cls, attributes: Mapping[str, str]) -> Self:
         """Read an event's chain. An invalid number counts as 0."""
-        number, colon, links = attributes.get(HOPS, "").partition(":")
+        number, links = attributes.get(HOPS, ""), attributes.get(CHAIN, "")
         hops = int(number) if number.isascii() and number.isdecimal() and len(number) < 9 else 0
-        links = links if colon else attributes.get(CHAIN, "")
-        return cls(hops, tuple(links.split(".")[-MAX_HOPS:]) if links else (), bool(colon))
-
-    @property
-    def has_lost_links(self) -> bool:
-        """Whether an image of an earlier release has dropped `lambdachain`."""
-        return self.hops >= _SHORT_HOPS and not self.links
+        return cls(hops, tuple(links.split(".")[-MAX_HOPS:]) if links else ())
 
     @property
     def may_be_loop(self) -> bool:
         """Whether the control plane must inspect the chain. The consumer extends all others itself."""
-        return self.hops >= MAX_HOPS or self.has_lost_links or len(set(self.links)) < len(self.links)
+        return self.hops >= MAX_HOPS or len(set(self.links)) < len(self.links)
 
     @property
     def follows_failure(self) -> bool:
@@ -70,8 +57,7 @@ class Chain(NamedTuple):
 
     def attributes(self) -> dict[str, str]:
         """Return the attributes that carry the chain."""
-        links = ".".join(self.links)
-        return {HOPS: f"{self.hops}:{links}"} if self.is_in_hops else {HOPS: str(self.hops), CHAIN: links}
+        return {HOPS: str(self.hops), CHAIN: ".".join(self.links)}
 
 
 @functools.lru_cache(maxsize=10_000)
@@ -86,7 +72,7 @@ def extend_chain(function: FunctionId, attributes: Mapping[str, str]) -> dict[st
     if chain.hops >= MAX_HOPS:
         raise InvalidEvent(describe_long_chain(function, attributes))
     marks = (_AFTER_FAILURE,) if attributes["type"] in FAILURE_TYPES else ()
-    return Chain(chain.hops + 1, (*chain.links, link_of(function), *marks), chain.is_in_hops).attributes()
+    return Chain(chain.hops + 1, (*chain.links, link_of(function), *marks)).attributes()
 
 
 def describe_long_chain(function: FunctionId, attributes: Mapping[str, str]) -> str:

@@ -20,7 +20,6 @@ import difflib
 import json
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation.concurrency import large_payloads
@@ -46,7 +45,7 @@ from automation.invocations.delayed_events import DelayedEvents
 from automation.invocations.event_sources import EventSenders
 from automation.invocations.function_events import CheckedEvent
 from automation.invocations.function_triggers import FunctionTriggers
-from automation.invocations.loops import LoopCheck, LoopStopped, check_loops
+from automation.invocations.loops import LoopStopped, find_looping
 from automation.invocations.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.invocations.start_events import TraceContext, start_events
 from automation.invocations.subscribers import Subscribers, Subscription
@@ -192,8 +191,7 @@ class CustomEventRouter:
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
         subscribers = await self.subscribers_of(event.attributes)
-        attributes, stopped = self._check_loops(event.attributes, subscribers)
-        event = replace(event, attributes=attributes)
+        stopped = self._check_loops(event.attributes, subscribers)
         functions = [function for function in subscribers if function not in stopped]
         async with self._admit_returned_events(event, trace) as returned:
             if functions or returned:
@@ -202,14 +200,16 @@ class CustomEventRouter:
             raise LoopStopped(stopped)
         return functions
 
-    def _check_loops(self, attributes: Mapping[str, str], functions: Sequence[FunctionId]) -> LoopCheck:
-        check = check_loops(attributes, functions, self._subscribers.subscriptions)
-        for function in check.stopped:
+    def _check_loops(
+        self, attributes: Mapping[str, str], functions: Sequence[FunctionId]
+    ) -> list[FunctionId]:
+        stopped = find_looping(attributes, functions, self._subscribers.subscriptions)
+        for function in stopped:
             self._on_loop(function, attributes, LoopStopped([function]).message)
         if Chain.of(attributes).hops >= MAX_HOPS:  # This also ends a loop that is allowed.
             for function in functions:
                 self._on_loop(function, attributes, describe_long_chain(function, attributes))
-        return check
+        return stopped
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
         """Return an event's subscribers for the consumer. Raises PlatformError."""

@@ -5,7 +5,6 @@ after 2^100 invocations.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
@@ -25,32 +24,19 @@ class LoopStopped(InvalidEvent):
         )
 
 
-class LoopCheck(NamedTuple):
-    """What the check of an event's chain has decided."""
-
-    attributes: Mapping[str, str]
-    """The event's attributes, with a chain that every subscriber passes on."""
-    stopped: Sequence[FunctionId]
-    """The subscribers that must not be invoked."""
-
-
-def check_loops(
+def find_looping(
     attributes: Mapping[str, str],
     functions: Sequence[FunctionId],
     subscriptions: Mapping[FunctionId, Subscription],
-) -> LoopCheck:
-    """Check an event's chain for its subscribers. As in a deployment, one function can allow a whole loop."""
+) -> list[FunctionId]:
+    """Return the subscribers that recur too often. As in a deployment, one function can allow a loop."""
     chain = Chain.of(attributes)
-    if chain.has_lost_links:
-        return LoopCheck({**attributes, **chain._replace(is_in_hops=True).attributes()}, ())
     recurring = [function for function in functions if chain.count(function) >= MAX_RECURRENCES]
     if not recurring:
-        return LoopCheck(attributes, ())
+        return []
     allowed = {
         link_of(function)
         for function, subscription in subscriptions.items()
         if subscription.answers and parse_event_types(*subscription).may_circle
     }
-    return LoopCheck(
-        attributes, [function for function in recurring if chain.count(function, allowed) >= MAX_RECURRENCES]
-    )
+    return [function for function in recurring if chain.count(function, allowed) >= MAX_RECURRENCES]

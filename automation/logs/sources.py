@@ -58,7 +58,8 @@ class PodLogs(Protocol):
 class PodReader:
     """A read position in a pod's log. It starts after `last`, in nanoseconds since 1970.
 
-    With `is_plain_text`, the log has no invocation records, and a line that looks like one is kept. With
+    Images from before 0.3.0 log invocation records with event data, which not every reader of logs may see,
+    so they are removed. With `is_plain_text`, the log has none, and a line that looks like one is kept. With
     `resumes`, `last` is the time of a line, so the reader notices if that line has been discarded.
     """
 
@@ -86,8 +87,6 @@ class PodReader:
         self._restarts = 0
         self._limit = INITIAL_READ_BYTES
         self._cleaner = LineCleaner()
-        self.invocation_records: list[str] = []
-        """The invocation records from the last read, which are not among its lines."""
         self.new_bytes = 0
         """Size of the new lines in the last read, before they were cleaned and truncated."""
 
@@ -97,7 +96,7 @@ class PodReader:
         `restarts` is the container's current restart count.
         """
         lines: list[PodLine] = []
-        self.invocation_records, self.gaps, self.new_bytes = [], [], 0
+        self.gaps, self.new_bytes = [], 0
         if restarts > self._restarts and self._read(lines, tail, previous=True):
             return lines, True
         self._restarts = restarts
@@ -130,7 +129,7 @@ class PodReader:
                 self.new_bytes += len(text)
                 self.last = max(self.last, logged_at)
                 has_record = not self._is_plain_text and text.endswith(_INVOCATION_RECORD_END)
-                lines = self._cleaner.feed(self._extract_invocation_record(text) if has_record else text)
+                lines = self._cleaner.feed(_remove_invocation_record(text) if has_record else text)
                 output += [PodLine(logged_at, self._name, self.revision, line) for line in lines]
         if not is_full:
             self._limit = INITIAL_READ_BYTES
@@ -142,11 +141,11 @@ class PodReader:
             self._limit, self.last = INITIAL_READ_BYTES, (previous_last // SECOND + 1) * SECOND
         return is_full
 
-    def _extract_invocation_record(self, line: bytes) -> bytes:
-        """Remove the invocation record from a line, and return what the function printed before it."""
-        printed, _, record = line.removesuffix(_INVOCATION_RECORD_END).rpartition(b'{"calls":"')
-        self.invocation_records.append(record.decode("utf-8", "replace"))
-        return printed and printed + b"\n"
+
+def _remove_invocation_record(line: bytes) -> bytes:
+    """Return what the function printed before the invocation record in a line."""
+    printed = line.rpartition(b'{"calls":"')[0]
+    return printed and printed + b"\n"
 
 
 def now_ns(system: System) -> int:
@@ -162,7 +161,7 @@ def restarts_of(pod: Json) -> int:
 
 
 def sends_records(pod: Json) -> bool:
-    """Whether a pod sends its invocation records to the control plane. If so, its log is only text."""
+    """Whether a pod is known to send its invocation records. If so, its log is only text."""
     return invocation_records.ANNOTATION in (pod["metadata"].get("annotations") or {})
 
 

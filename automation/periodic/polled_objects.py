@@ -24,31 +24,19 @@ QUIET_SECONDS: Final = 2 * MARKER_SECONDS
 """Time after a new marker by which its changes have arrived."""
 LISTING_SECONDS: Final = 900.0
 """Maximum age of a listing, for changes by other programs."""
-_REPLICA_CHECK_SECONDS: Final = 30.0
 _CACHED_KEYS: Final = 100
 
 
 class PolledObjects:
-    """An ObjectStore that caches the listings of `prefixes`. Thread-safe.
+    """An ObjectStore that caches the listings of `prefixes`. Thread-safe."""
 
-    Nothing is cached during a rolling update, because 0.3.0 and earlier write no marker.
-    """
-
-    def __init__(
-        self,
-        objects: ObjectStore,
-        prefixes: tuple[str, ...],
-        is_rolling_update: Callable[[], bool],
-        system: System = REAL,
-    ) -> None:
+    def __init__(self, objects: ObjectStore, prefixes: tuple[str, ...], system: System = REAL) -> None:
         self._objects = objects
         self._prefixes = prefixes
-        self._is_rolling_update = is_rolling_update
         self._system = system
         self._announced_at = -math.inf
         self._marker: tuple[bytes | None, float] | None = None
         """The last marker that was read, and the time from which the prefixes do not change under it."""
-        self._replica_check = ExpiringCache[None, bool](_REPLICA_CHECK_SECONDS, system)
         self._listings = ExpiringCache[tuple[str, float], tuple[str, list[str]]](LISTING_SECONDS, system)
         """Where a listing began, and its first keys, by prefix and quiet period."""
 
@@ -117,13 +105,7 @@ class PolledObjects:
         if known and self._system.monotonic() < known[1]:
             return None
         marker = self._objects.get(WRITE_MARKER)
-        if known and marker == known[0] and not self._may_have_older_replicas():
+        if known and marker == known[0]:
             return known[1]
         self._marker = marker, self._system.monotonic() + QUIET_SECONDS
         return None
-
-    def _may_have_older_replicas(self) -> bool:
-        try:
-            return self._replica_check.get_or_load(None, self._is_rolling_update)
-        except PlatformError:
-            return True

@@ -135,7 +135,7 @@ class PendingPlanIndex:
     def find_tenants(self, plan_id: str) -> set[str]:
         """Return the tenants of the unexpired plans with an ID. Raises DependencyUnavailable.
 
-        Earlier releases could assign one ID to the plans of several functions.
+        Stored plans of 0.1.0 can share an ID.
         """
         entries = self._entries(_sortable_time(self._clock()))
         return {entry.function.third_party_id for entry in entries if entry.plan_id == plan_id}

@@ -11,7 +11,6 @@ from functools import cached_property
 from typing import Final
 
 from automation.api_types.plans import Effect, PlanJson
-from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.open_runs import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated
 from automation.events.model import (
@@ -19,7 +18,6 @@ from automation.events.model import (
     BuildFailed,
     BuildRequest,
     BuildStart,
-    EventMeta,
     FunctionDeploy,
     FunctionId,
     FunctionPromote,
@@ -55,7 +53,7 @@ from automation.updates.collaborators import Proposal
 from components.manifests import function as manifests
 from kn_common.system import System
 
-_BOOKKEEPING: Final = ("desired_at", "handled", "known", "wary", "strict_wrappers")
+_BOOKKEEPING: Final = ("desired_at", "handled", "known", "strict_wrappers")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -161,18 +159,13 @@ class PlannedEvent:
             restored_rights=_restored_permissions(request, before, self.final_state),
         )
 
-    @property
-    def plan_id(self) -> str:
-        """The plan's ID."""
-        return self.plan_ids[0]
-
     @cached_property
-    def plan_ids(self) -> tuple[str, ...]:
-        """The IDs with which this or an identical event can approve the plan."""
+    def plan_id(self) -> str:
+        """The ID with which this or an identical event can approve the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
         contents = plan_ids.plan_contents(self.before, self.state, self.plan, self._code_identity(), canary)
-        return plan_ids.plan_id(self.before.function, contents), legacy_plan_id(contents)
+        return plan_ids.plan_id(self.before.function, contents)
 
     @property
     def outcome_digest(self) -> str:
@@ -320,17 +313,6 @@ class PlannedEvent:
         }
         return replace(plan_reply, fields={**plan_reply.fields, **extra_fields})
 
-    def approves(self, meta: EventMeta) -> bool:
-        """Whether the event's plan ID matches its current plan."""
-        return meta.plan_id in self.plan_ids or self._matches_legacy_approval(meta)
-
-    def _matches_legacy_approval(self, meta: EventMeta) -> bool:
-        """Whether an earlier release recorded this plan ID for the event, and the plan is unchanged."""
-        if self.pending is None or self.pending.plan_id != meta.plan_id:
-            return False
-        steps = self.planner.preview(self.before, self.state)
-        return matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
-
     def _code_identity(self) -> list[object] | None:
         """Return a description of the code that the event builds, without the platform's own files."""
         if self.context is None:
@@ -355,7 +337,7 @@ def apply_gates(planned: PlannedEvent, decision: Decision, now: datetime.datetim
         _require_approval(planned)
         return (
             decision,
-            planned.outcome_digest if planned.rules and event.meta.plan_id in planned.plan_ids else "",
+            planned.outcome_digest if planned.rules and event.meta.plan_id == planned.plan_id else "",
         )
     running = planned.before.deployment.number if planned.before.deployment else 0
     restores = isinstance(event, BuildStart) and event.revision == running > 0
@@ -368,7 +350,7 @@ def _require_approval(planned: PlannedEvent) -> None:
     """Raise PlanOutdated or ApprovalDenied if the event does not approve its plan."""
     meta, pending = planned.request.event.meta, planned.pending
     assert meta.plan_id
-    if not planned.approves(meta):
+    if meta.plan_id != planned.plan_id:
         raise PlanOutdated(
             f"{meta.plan_id} is outdated: the current plan for this event is {planned.plan_id}; send the "
             "event with dryrun to review the current plan, then approve it"

@@ -17,7 +17,6 @@ import functools
 from collections.abc import Iterator
 from dataclasses import replace
 
-from automation.compat import replicas
 from automation.dependencies import Dependencies
 from automation.errors import (
     DependencyUnavailable,
@@ -102,14 +101,10 @@ def admit_to_stage(event: FunctionEvent, deps: Dependencies) -> Iterator[tuple[F
         deps.stage_expiries.remove(expiry)
 
 
-def check_with_state(
-    event: FunctionEvent, state: FunctionState, deps: Dependencies, *, has_record: bool
-) -> FunctionEvent:
+def check_with_state(event: FunctionEvent, state: FunctionState, deps: Dependencies) -> FunctionEvent:
     """Return the event to process, with the function's recorded name. Raises PlatformError."""
     dry_run = event.meta.dry_run
     if state.function.is_renamed:
-        if not has_record:
-            replicas.require_fallback_name_support(deps.services)
         # The first check has accepted image tags of both possible names.
         event = check_spec(replace(event, function=state.function), deps.settings)
     if state.has_handled(event.meta):
@@ -123,8 +118,6 @@ def check_with_state(
         admission.require_verified_result(event, deps.settings)
     if isinstance(event, FunctionDeploy) and event.upgrade:
         event = upgrades.resolve_upgrade(event, state)
-    if isinstance(event, FunctionDeploy) and not dry_run:
-        replicas.require_spec_support(event, deps.services)
     if isinstance(event, FunctionDeploy) and (variables := admission.list_secret_variables(event)):
         secrets = (variable.secret for variable in variables)
         deps.secret_owners.require_for_tenant(event.function.third_party_id, secrets, dry_run=dry_run)

@@ -56,8 +56,8 @@ class _Policies:
     def __init__(self, deps: Dependencies) -> None:
         self._deps = deps
 
-    def admit(self, event: FunctionEvent, state: FunctionState, *, has_record: bool) -> FunctionEvent:
-        return event_admission.check_with_state(event, state, self._deps, has_record=has_record)
+    def admit(self, event: FunctionEvent, state: FunctionState) -> FunctionEvent:
+        return event_admission.check_with_state(event, state, self._deps)
 
     def admit_code(self, event: FunctionEvent, state: FunctionState) -> list[str]:
         return event_admission.check_upgrade_evidence(event, state, self._deps)

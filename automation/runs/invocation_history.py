@@ -5,20 +5,18 @@
     runs/called/{time}/{tenant}/{parser}               empty; an index with a key for each active hour
     runs/trials/{tenant}/{parser}                      the results of the latest replay test
 
-Invocations are added with a delay. So readers also read this replica's buffer, and the logs of pods that
-send no records.
+Invocations are added with a delay. So readers also read this replica's buffer.
 
 Runtimes report each invocation with its IDs, its duration and its result. They also report a sample of
-invocations with the event and the response. Current runtimes send these records (see `receiver`). Those of
-earlier releases write them to their log, from which they are parsed here. All of this content is untrusted.
+invocations with the event and the response. They send these records to `receiver`. All of this content is
+untrusted.
 """
 
-import contextlib
 import datetime
 import json
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -30,12 +28,11 @@ from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
 from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
-from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of, sends_records
+from automation.logs.sources import PodLogs
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.invocation_records import (
     InvocationRecord,
-    PodInvocationBuffer,
     dumps,
     id_prefix,
     loads,
@@ -43,7 +40,6 @@ from automation.runs.invocation_records import (
 )
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked, redact_run
-from automation.runs.retention import MAX_INVOCATIONS
 from automation.runs.starts import summarize_starts
 from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings
@@ -59,10 +55,6 @@ MAX_RECENT: Final = 300
 _SAMPLES_PER_MOVE: Final = 60
 _MAX_RECENT_BYTES: Final = 128 * 1024
 """Limits of the small object that spares an invocation from rewriting the whole history."""
-_MAX_PODS: Final = 5
-_MAX_LINES: Final = 2 * MAX_INVOCATIONS
-_MAX_READS: Final = 8
-"""Limits on how much a reader reads from a function's pods."""
 _INVOCATIONS_PREFIX: Final = "runs/calls/"
 _REPLAY_REPORTS_PREFIX: Final = "runs/trials/"
 _RECENTLY_INVOKED: Final = TimeIndex("runs/called/", "runs/called-by-tenant/")
@@ -125,12 +117,8 @@ class InvocationHistory:
         self._settings = settings
         self._now = now
 
-    def add(self, function: FunctionId, invocations: Iterable[InvocationRecord]) -> None:
-        """Store invocations. Idempotent."""
-        self.append(self._get_state(function), list(invocations))
-
     def append(self, state: FunctionState, invocations: Sequence[InvocationRecord]) -> None:
-        """Like `add`, for a caller that has read the function's state."""
+        """Store invocations. Idempotent."""
         function, overflow = state.function, list[InvocationRecord]()
 
         def extend(compressed: bytes | None) -> bytes | None:
@@ -165,16 +153,15 @@ class InvocationHistory:
     def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations, newest first."""
         state = self._get_state(function)
-        return self._merge(state, [*self._read_recorded(state), *self._read_from_pods(state)])
+        return self._merge(state, self._read_recorded(state))
 
     def list_replayable(self, function: FunctionId) -> list[InvocationRecord]:
         """Return the invocations that include their event, newest first."""
         return [each for each in self.list_invocations(function) if "body" in (each.sample or ())]
 
     def summarize_cold_starts(self, function: FunctionId) -> ColdStartsJson:
-        """Summarize the starts of a function's invocations. Logs have no starts, so they are not read."""
-        state = self._get_state(function)
-        invocations = self._merge(state, self._read_recorded(state))
+        """Summarize the starts of a function's invocations."""
+        invocations = self.list_invocations(function)
         return summarize_starts((invocation.revision, invocation.start) for invocation in invocations)
 
     def find(self, partial_id: str, *, with_data: bool) -> Run | None:
@@ -306,30 +293,6 @@ class InvocationHistory:
         recent = loads(self._objects.get(_recent_key(state.function)))
         return [*loads(self._objects.get(_key(state.function))), *recent, *buffered]
 
-    def _read_from_pods(self, state: FunctionState) -> Iterator[InvocationRecord]:
-        pods = sorted(
-            (
-                pod
-                for pod in self._logs.pods(state.function)
-                if has_invocation_history(pod) and not sends_records(pod)
-            ),
-            key=_creation_timestamp,
-            reverse=True,
-        )
-        for pod in pods[:_MAX_PODS]:
-            revision = revision_of(state, pod)
-            reader, buffer = (
-                PodReader(self._logs, pod["metadata"]["name"], revision, 0),
-                PodInvocationBuffer(revision),
-            )
-            with contextlib.suppress(PlatformError):  # its node may be unreachable
-                for _ in range(_MAX_READS):
-                    lines, has_more = reader.read(restarts_of(pod), _MAX_LINES)
-                    buffer.feed(lines, reader.invocation_records)
-                    if not has_more:
-                        break
-            yield from buffer.invocations()
-
     def read_as_runs(
         self, functions: Sequence[FunctionId], correlation_id: str, *, with_data: bool
     ) -> list[Run]:
@@ -390,10 +353,6 @@ def _hour_of(function: FunctionId, invocation: InvocationRecord) -> int:
 
 def _function_from_key(key: str) -> FunctionId:
     return FunctionId(*key.split("/")[-2:])
-
-
-def _creation_timestamp(pod: Json) -> str:
-    return str(pod["metadata"]["creationTimestamp"])
 
 
 def _normalize_for_search(text: str) -> str:

@@ -1,32 +1,22 @@
 """The record of one invocation, as a runtime reports it and as it is stored."""
 
-import base64
 import contextlib
 import datetime
 import gzip
-import io
 import json
-import zlib
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
-from automation.logs.invocation_lines import HANDLED, NOT_HANDLED, invocation_end_record
-from automation.logs.lines import PodLine, request_of, timestamp_of
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
 from automation.runs.retention import MAX_INVOCATIONS, MAX_STORED_BYTES, MIN_PER_REVISION
 from automation.runs.starts import Start
 from components import naming
 from components.manifests.invocation_history import HistorySettings
 
-_CONTINUATION_MARKER: Final = "…"
-"""Ends a sample line that continues on the next line."""
-_MAX_BUFFERED_CHARACTERS: Final = 2 * 1024 * 1024
-_MAX_DECOMPRESSED_BYTES: Final = 16 * 1024 * 1024
-"""Limits on the samples of one pod that are not stored yet."""
 _MAX_TEXT_BYTES: Final = 8 * MAX_STORED_BYTES
 """Limit before compression. Repetitive data would otherwise make a history expensive to read."""
 _SAME_INVOCATION_MS: Final = 1000
@@ -117,62 +107,6 @@ def id_prefix(function: FunctionId | str) -> str:
     return (function if isinstance(function, str) else naming.digest(str(function)))[:_ID_PREFIX_LENGTH]
 
 
-class PodInvocationBuffer:
-    """Buffers the invocations of one pod. Only the latest are parsed, so the cost per line is low."""
-
-    def __init__(self, revision: int | None) -> None:
-        self._revision = revision
-        self._lines: deque[PodLine] = deque(maxlen=MAX_INVOCATIONS)
-        self._samples: deque[str] = deque()
-        self._partial_sample = io.StringIO()
-        self._characters = 0
-
-    def __bool__(self) -> bool:
-        return bool(self._lines or self._samples)
-
-    def feed(self, lines: Iterable[PodLine], samples: Iterable[str]) -> None:
-        """Add log lines and the samples from `PodReader.invocation_records`."""
-        self._lines += (line for line in lines if HANDLED in line.text or NOT_HANDLED in line.text)
-        for chunk in samples:
-            self._partial_sample.write(
-                chunk.removesuffix(_CONTINUATION_MARKER)[
-                    : _MAX_BUFFERED_CHARACTERS - self._partial_sample.tell()
-                ]
-            )
-            if not chunk.endswith(_CONTINUATION_MARKER):
-                self._samples.append(self._partial_sample.getvalue())
-                self._partial_sample, self._characters = (
-                    io.StringIO(),
-                    self._characters + self._partial_sample.tell(),
-                )
-            while self._characters > _MAX_BUFFERED_CHARACTERS:
-                self._characters -= len(self._samples.popleft())
-
-    def invocations(self) -> list[InvocationRecord]:
-        """Return the buffered invocations."""
-        records, remaining_bytes = (
-            [invocation for line in self._lines for invocation in _parse_line(line)],
-            _MAX_DECOMPRESSED_BYTES,
-        )
-        for compressed in reversed(self._samples):
-            with contextlib.suppress(ValueError, KeyError, TypeError, zlib.error):
-                text = zlib.decompressobj().decompress(base64.b64decode(compressed), max(1, remaining_bytes))
-                remaining_bytes -= len(text)
-                batch = untrusted_json.loads(text)
-                records += (
-                    invocation
-                    for sample in batch["calls"]
-                    for invocation in parse_sample(sample, batch["mask"], self._revision)
-                )
-        return records
-
-    def clear(self) -> None:
-        """Empty the buffer."""
-        self._lines.clear()
-        self._samples.clear()
-        self._characters = 0
-
-
 def merge_invocations(
     invocations: Iterable[InvocationRecord],
     history_settings: HistorySettings,
@@ -186,7 +120,7 @@ def merge_invocations(
         (item for item in invocations if oldest < item.at < latest), key=lambda item: item.at
     ):
         previous = by_event.get(key := (invocation.event.source, invocation.event.id))
-        # the log line and the sample of one invocation
+        # the record and the sample of one invocation
         if (
             previous
             and invocation.at - previous.at < _SAME_INVOCATION_MS
@@ -275,21 +209,6 @@ def loads(compressed: bytes | None) -> list[InvocationRecord]:
         )
         for document in known_fields
     ]
-
-
-def _parse_line(line: PodLine) -> Iterator[InvocationRecord]:
-    if record := invocation_end_record(line):
-        request = request_of(record)
-        subject = request and f"{request} {record['http'].get('status')}"
-        yield InvocationRecord(
-            at=milliseconds(timestamp_of(line, record)),
-            ms=float((record.get("invocation") or {}).get("duration_ms") or 0),
-            event=TriggeringEvent.of({"subject": subject, **record["cloudevent"]}),
-            revision=line.revision,
-            code=_truncate(record.get("error_code", "")),
-            message=_truncate(record.get("error", "")),
-            correlation_id=_truncate(record.get("correlation_id", "")),
-        )
 
 
 def parse_sample(document: Json, mask: Iterable[object], revision: int | None) -> Iterator[InvocationRecord]:

@@ -9,7 +9,6 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
-from automation.logs.sources import sends_records
 from automation.periodic.periodic_tasks import Isolated, ShouldStop, map_in_context
 from automation.runs.batches import Batch, Origin
 from automation.runs.dropped_records import DroppedRecords
@@ -77,8 +76,7 @@ class RecordReceiver:
         origin = Origin(function, pod, self._now(), batch.reports_start)
         if batch.has_completion:
             self._on_completion(function)
-        # The log of a prebuilt image is also parsed, and has the same invocations without their data.
-        failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
+        failed, succeeded = batch.failed, batch.succeeded
         if failed:
             await self._writers.run(
                 lambda: self._failures.add_failures(origin, failed), requester(function.owner)

@@ -39,12 +39,10 @@ class ScheduleMonitor:
         self,
         cursor: TaskCursor,
         function_list: FunctionList,
-        is_rolling_update: Callable[[], bool],
         clock: Callable[[], datetime.datetime],
     ) -> None:
         self._cursor = cursor
         self._function_list = function_list
-        self._is_rolling_update = is_rolling_update
         self._clock = clock
         self._unshared: dict[str, int] = {}
         self.missed: Mapping[FunctionId, Mapping[str, datetime.datetime]] = {}
@@ -80,8 +78,7 @@ class ScheduleMonitor:
         def track(stored: _Entries) -> _Entries:
             new = {key: (int(now.timestamp()), _digest_times(each)) for key, (_, each) in schedules.items()}
             known = {key: entry for key, entry in stored.items() if key in new and entry[1] == new[key][1]}
-            # Replicas of 0.3.0 and earlier note no times.
-            return known if len(known) < len(new) and self._is_rolling_update() else new | known
+            return new | known
 
         if (entries := self._update(track)) is not None:
             missed: dict[FunctionId, dict[str, datetime.datetime]] = {}

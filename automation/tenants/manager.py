@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from automation.compat import replicas
 from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
 from automation.errors import TenantConflict
@@ -139,7 +138,6 @@ class TenantManager:
     async def _update(
         self, tenant: str, change: Callable[[TenantRecord], TenantRecord], *, dry_run: bool = False
     ) -> TenantRecord:
-        await self.threads.call(replicas.require_tenant_support, self.deps.services)
         if dry_run:
             return change(await self.read(tenant))
         record = await self.threads.call(self.deps.tenants.update, tenant, change)

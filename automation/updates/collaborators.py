@@ -11,7 +11,6 @@ from automation.builds.built_images import BuiltImages
 from automation.builds.history import UpdateObserver
 from automation.builds.preparation import PreparedContext, Wrappers
 from automation.builds.queue import BuildQueueReader
-from automation.compat.replicas import ReplicaLister
 from automation.events.model import FunctionDeploy, FunctionEvent, FunctionId, Reply
 from automation.function_stacks.names import FunctionNames
 from automation.functions.inputs import CodeRequest, EventInput, Promotion
@@ -47,7 +46,7 @@ class Proposal:
 class UpdatePolicies(Protocol):
     """Where features can reject, delay or inform an update. Methods raise PlatformError."""
 
-    def admit(self, event: FunctionEvent, state: FunctionState, *, has_record: bool) -> FunctionEvent:
+    def admit(self, event: FunctionEvent, state: FunctionState) -> FunctionEvent:
         """Return the event to process, with the function's recorded name."""
 
     def admit_code(self, event: FunctionEvent, state: FunctionState) -> list[str]:
@@ -92,10 +91,6 @@ class UpdatePolicies(Protocol):
         """Whether objects that no record names may be deleted by their prefix."""
 
 
-class ServiceReader(ServiceObserver, ReplicaLister, Protocol):
-    """Reads functions' Knative Services, and the control plane's own pods."""
-
-
 @dataclass(frozen=True, kw_only=True)
 class Collaborators:
     """The clients and stores of an update."""
@@ -118,7 +113,7 @@ class Collaborators:
     build_slots: BuildSlots
 
     # Rollouts.
-    services: ServiceReader
+    services: ServiceObserver
     rollouts: RolloutObserver
     functions: FunctionClient
     jobs: JobCluster

@@ -17,7 +17,6 @@ from typing import Final
 from automation.builds import preparation, spans
 from automation.builds.preparation import PreparedContext
 from automation.builds.revision_code import RevisionCodeStore
-from automation.compat import replicas
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.model import (
     BuildComplete,
@@ -86,7 +85,6 @@ from automation.settings import AutomationSettings
 from automation.source.image_layers import NotReplaceable, PushedImage
 from automation.updates.collaborators import Collaborators, Proposal
 from components import naming
-from components.manifests.function import WEB
 from monitor.failures import Reason
 
 _SPAN_NAMES: Final[Mapping[type[Command], str]] = {
@@ -118,7 +116,7 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Coll
         with deps.tracer.span("read stack"):
             record = _read_record(event, deps)
         before = _current_state(record, now)
-        event = deps.policies.admit(event, before, has_record=record.is_known)
+        event = deps.policies.admit(event, before)
         is_new, pending_approval = not before.has_handled(meta), before.pending_approval
         request = EventInput(event=event, superseded=superseded)
         if is_new:
@@ -132,8 +130,6 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Coll
             if request.promotion:
                 adopted = deps.policies.adopt_context(context, code, request.promotion)
                 context = cleanup.enter_context(adopted)
-            if context.build.handler.startswith(WEB) and not meta.dry_run:
-                replicas.require_web_application_support(deps.services)
             notes = [*context.notes, *deps.policies.admit_code(event, before)]
             request = replace(request, build=context.build)
 
@@ -244,11 +240,7 @@ def _is_rollout_of_other_replica(record: Record, now: datetime.datetime, deps: C
     """
     rollout = record.state.rollout
     is_new = rollout is not None and rollout.step_at is None and now - rollout.began_at < _HANDOVER_TIME
-    return is_new and _needs_new_instances(record, deps) and deps.is_rolling_update()
-
-
-def _needs_new_instances(record: Record, deps: Collaborators) -> bool:
-    return applied_settings.needs_new_instances(record, deps.settings, deps.services.service)
+    return is_new and applied_settings.needs_new_instances(record, deps.settings) and deps.is_rolling_update()
 
 
 def _current_state(record: Record, now: datetime.datetime) -> FunctionState:
@@ -588,8 +580,9 @@ def _replaces_instances(command: ApplyStack, change: _Change, deps: Collaborator
     """Whether an update of the objects gives a deployment that already runs another Knative revision."""
     if change.state.deployment is None or change.state.is_stopped or change.record.state.is_stopped:
         return False
-    return _needs_new_instances(change.record, deps) or applied_settings.reverts_template(
-        change.record, change.state, deps.settings, restores_drift=command.restore
+    record = change.record
+    return applied_settings.needs_new_instances(record, deps.settings) or applied_settings.reverts_template(
+        record, change.state, deps.settings, restores_drift=command.restore
     )
 
 

@@ -21,7 +21,7 @@ from automation.events.model import FunctionId
 from automation.events.tenant_checks import translate_violations
 from automation.invocations.chains import CHAIN_ATTRIBUTES, extend_chain
 from automation.invocations.event_sources import PREFIX
-from automation.invocations.loops import LoopStopped, check_loops
+from automation.invocations.loops import LoopStopped, find_looping
 from automation.invocations.subscribers import Subscribers, Subscription
 from components.manifests.function_defaults import RETRY_SECONDS
 from kn_lambda.dev.client import TENANT, Reply, Target, is_refused
@@ -75,7 +75,7 @@ class Router:
             sanitize(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")
         )
         texts = {name: str(value) for name, value in attributes.items()}
-        stopped = check_loops(texts, functions, self._subscribers.subscriptions).stopped
+        stopped = find_looping(texts, functions, self._subscribers.subscriptions)
         if stopped:
             self._output.warn(LoopStopped(stopped).message)
         for function in (function for function in functions if function not in stopped):

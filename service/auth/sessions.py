@@ -35,11 +35,7 @@ It restricts the permissions of the forwarded credentials.
 """
 
 _TENANT_SEPARATOR: Final = "@"
-"""Precedes the tenant to which a forwarded session is restricted.
-
-The tenant is part of the session and not a separate header, because an earlier release would ignore a header.
-It rejects such a session instead.
-"""
+"""Precedes the tenant to which a forwarded session is restricted."""
 
 _COOKIE_FORMAT: Final = re.compile(r"([0-9]{1,12})\.([0-9a-f]{64})")
 

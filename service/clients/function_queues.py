@@ -39,12 +39,11 @@ class HttpFunctionQueues:
     def count_dead_letters(self) -> DeadLetterReport:
         """See FunctionQueues."""
         counts = self._request("GET", "/dlq/counts", b"")
-        # The service of an earlier release knows no shares.
         return DeadLetterReport(
             counts["functions"],
-            counts.get("above_share", {}),
-            counts.get("ample_room", False),
-            counts.get("lost_outcomes", {}),
+            counts["above_share"],
+            counts["ample_room"],
+            counts["lost_outcomes"],
         )
 
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:

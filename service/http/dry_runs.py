@@ -1,7 +1,7 @@
 """Keeps a request that asks for a dry run in an unsupported way from deleting anything.
 
 Clients of Kubernetes send `dryRun` in the body of a deletion, so users try that here too. Any other body is
-ignored, because earlier releases did.
+ignored.
 """
 
 import re

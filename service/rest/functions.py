@@ -106,9 +106,7 @@ def endpoints(
         return parameters.page_response("functions", summaries, page.after, **omitted)
 
     async def get_function(request: Request) -> Response:
-        # Other parameters are ignored for backward compatibility. Clients may use them to bypass a cache.
-        pairs = [(name, text) for name, text in request.query_params.multi_items() if name in _GET_PARAMETERS]
-        values = parameters.validate(QueryParams(pairs), _GET_PARAMETERS)
+        values = parameters.validate(request.query_params, _GET_PARAMETERS)
         seconds = int(values.get("wait", 0))
         request.scope["untimed"] = seconds > 0
         tags = request.headers.get("if-none-match", "").split(",")

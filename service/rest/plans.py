@@ -90,14 +90,13 @@ async def resolve_plan_id(service: PlanDependencies, request: Request) -> str:
         query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
         matches = (await service.readers.call(service.plans.page, query)).plans
     plan_id = matches[0]["plan_id"] if len(matches) == 1 else requested
-    if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(service, plan_id, tenant)):
+    if (
+        len(matches) > 1
+        or not PLAN_ID.accepts(plan_id)
+        or (tenant and not await _is_own_plan(service, plan_id, tenant))
+    ):
         raise NotFound(
             "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"
-        )
-    if len(matches) > 1:
-        raise NotFound(
-            "an earlier release assigned this ID to plans of several functions; resubmit each change to "
-            "get a unique ID"
         )
     return plan_id
 

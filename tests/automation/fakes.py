@@ -8,7 +8,6 @@ import json
 import threading
 from collections import Counter
 
-from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from automation.invocations.responses import FunctionResponse
 from tests.automation import factories
@@ -198,10 +197,7 @@ class JobCluster(Fake):
 
 
 class Services(Fake):
-    """Knows no Knative Service; `earlier` is a replica of an earlier release, with these `ports`."""
-
-    def __init__(self):
-        self.earlier, self.ports = "", ()
+    """Knows no Knative Service."""
 
     def list_pending_rollouts(self):
         return []
@@ -243,9 +239,7 @@ class Services(Fake):
         return []
 
     def list_replicas(self):
-        return (
-            [Replica(pod=self.earlier, version="", port_names=frozenset(self.ports))] if self.earlier else []
-        )
+        return []
 
 
 class Subscriptions:

@@ -3,9 +3,8 @@
 import pytest
 
 from automation.durable.open_runs import OpenRun
-from automation.errors import DependencyUnavailable, DeployFailed, ReplicaOutdated, SourceNotFound, StackBusy
+from automation.errors import DependencyUnavailable, DeployFailed, SourceNotFound, StackBusy
 from automation.events.configuration import Configuration, Durable
-from automation.events.job_limits import JobLimits
 from automation.events.model import BuildComplete, Notice
 from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
@@ -144,21 +143,3 @@ def test_revision_with_durable_runs_keeps_tag(world):
         world.ready()
     tags = [one.get("tag") for one in world.cluster.the("Service")["spec"]["traffic"]]
     assert tags == [None, *(f"r{number}" for number in range(2, 14))]
-
-
-@cases(
-    ({"configuration": Configuration(on='[{"type": "order.paid"}]')}, "spec.on", False),
-    ({"configuration": Configuration(answers='{"types": ["order.paid"]}')}, "spec.emits", False),
-    ({"configuration": Configuration(durable=Durable())}, "spec.durable", False),
-    ({"jobs": JobLimits()}, "spec.jobs", False),
-    ({"configuration": Configuration(connections=("orders-db",))}, "spec.connections", True),
-    ({"configuration": Configuration(http=True)}, "spec.http", True),
-    ({"configuration": Configuration(keep_warm_seconds=0)}, "spec.scaling.keepWarmSeconds", True),
-    ({"configuration": Configuration(max_scale=3)}, "", False),
-)
-async def test_new_features_wait_for_upgrade_to_finish(fields, held, by_both, world):
-    """The second 0.1.0 release has no `durable` port. The third has one."""
-    for earlier, ports, waits in (("old-1", (), held), ("old-1", ("durable",), by_both), ("", (), False)):
-        world.services.earlier, world.services.ports = earlier, ports
-        with expect_error(f"{held}: control plane pod old-1 " if waits else "", ReplicaOutdated):
-            await world.send(world.function_deploy(image=f"{OURS}@{DIGEST}", **fields))

@@ -2,7 +2,6 @@
 
 import dataclasses
 import json
-from unittest.mock import Mock
 
 import pytest
 
@@ -79,15 +78,14 @@ async def test_other_tenants_failures_do_not_hide_runs(objects, store):
     assert (failures[QUIET].count, failures[STAGED].count) == (1, 1)
 
 
-def test_indexes_are_completed_until_the_rolling_update_has_ended(objects, store):
-    is_rolling_update = Mock(side_effect=[True, False])
-    repair, added = IndexRepair(objects, store, lambda: at(9000), is_rolling_update), []
+def test_indexes_are_completed_once(objects, store):
+    repair, added = IndexRepair(objects, store, lambda: at(9000)), []
     store.add([failure(QUIET, 1)])
     (key,) = objects.keys("runs/tenants/")
-    for _ in range(3):
+    for _ in range(2):
         del objects.objects[key]
         added.append(repair.run_once())
-    assert added == [1, 1, 0]
+    assert added == [1, 0]
 
 
 def test_runs_of_an_earlier_release_are_listed_once(objects, store):
@@ -134,7 +132,7 @@ def test_other_tenants_waiting_runs_do_not_hide_callbacks(objects, scope):
 
 
 def test_dropped_records_of_a_longer_tenant_name_are_not_read(objects, store):
-    dropped = DroppedRecords(objects, store.budget)
+    dropped = DroppedRecords(store.budget)
     for function in (QUIET, STAGED, BUSY):
         dropped.add(function, 2, at(0))
     assert dropped.count(Query(third_party_id="acme"), at(1)) == 4

@@ -14,13 +14,11 @@ from tests.automation.memory_stores import MemoryObjects
 
 
 class Replicas(System):
-    def __init__(self, is_rolling_update=lambda: False):
+    def __init__(self):
         super().__init__()
         self.seconds, self.stored = 0, MemoryObjects()
         self.bucket = mock.Mock(wraps=self.stored)
-        self.reader, self.writer = (
-            PolledObjects(self.bucket, (PREFIX,), is_rolling_update, self) for _ in range(2)
-        )
+        self.reader, self.writer = (PolledObjects(self.bucket, (PREFIX,), self) for _ in range(2))
         self.poll(QUIET_SECONDS + 5)
 
     def monotonic(self):
@@ -82,10 +80,6 @@ def test_nothing_is_written_without_its_marker():
     assert replicas.stored.objects == {}
 
 
-@pytest.mark.parametrize(
-    ("is_rolling_update", "seconds"),
-    [(lambda: True, 5), (raise_unavailable, 5), (lambda: False, LISTING_SECONDS)],
-)
-def test_key_without_a_marker_is_seen(is_rolling_update, seconds):
-    (replicas := Replicas(is_rolling_update)).stored.create(f"{PREFIX}1", b"")
-    assert replicas.poll(seconds) == [f"{PREFIX}1"]
+def test_key_without_a_marker_is_seen():
+    (replicas := Replicas()).stored.create(f"{PREFIX}1", b"")
+    assert replicas.poll(LISTING_SECONDS) == [f"{PREFIX}1"]

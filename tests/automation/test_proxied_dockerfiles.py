@@ -6,7 +6,6 @@ import tarfile
 
 import pytest
 
-from automation.errors import ReplicaOutdated
 from automation.events.configuration import Configuration, Durable, Public
 from automation.events.parser import parse
 from automation.functions import serialization
@@ -183,12 +182,6 @@ def test_replay_test_runs_both_revisions_behind_their_proxies(world):
     containers = replay_test_job(world.recorded, world.settings)["spec"]["template"]["spec"]["containers"]
     assert world.recorded.replay_test.is_running
     assert [container["command"][4] for container in containers[:3]] == ["/entry.sh", "/entry.sh", "/new"]
-
-
-def test_protocol_waits_for_the_end_of_a_rolling_update(world):
-    world.services.earlier, world.services.ports = "old-pod", ("broker", "durable")
-    with expect_error("spec.runtime.protocol: control plane pod old-pod runs an earlier", ReplicaOutdated):
-        world.specify(code=CODE, handler="http: ")
 
 
 @cases(

@@ -4,15 +4,17 @@ from dataclasses import replace
 
 import pytest
 
+from automation.assembly import create_reconciler
 from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
 from automation.events.model import FunctionPromote
 from automation.functions import public_access
 from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.state import Rollout
+from automation.functions.status import status_of
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from tests.automation.conftest import World
+from tests.automation.conftest import OTHER_DIGEST, World
 from tests.automation.factories import dry
 from tests.automation.tables import cases
 
@@ -157,12 +159,6 @@ def test_no_traffic_split_with_more_permissive_revision(before, after, is_split,
     assert site.is_open
 
 
-def test_legacy_canary_with_new_token_gets_all_traffic(site):
-    site.run(ANONYMOUS)
-    site.configure(TOKEN_A)
-    site.record(rollout=replace(site.recorded.rollout, percent=30, step_at=site.clock()))
-    site.ready()
-    assert site.traffic == {"latest": 100}
 
 
 # Rollbacks.
@@ -337,6 +333,54 @@ def test_wrapper_is_outdated_until_next_build(configuration, is_outdated, site):
     site.complete(started)
     site.settle()
     assert not public_access.has_outdated_wrapper(site.recorded)
+    assert site.is_open is is_outdated
+
+
+@pytest.fixture
+def exposed(site, monkeypatch):
+    """A function with an outdated wrapper, whose address the previous release has left open."""
+    site.run(TOKEN_A)
+    with monkeypatch.context() as previous_release:
+        previous_release.setattr(public_access, "has_outdated_wrapper", lambda _: False)
+        site.record(strict_wrappers=())
+        assert site.is_open
+    return site
+
+
+@cases(same_settings=False, waiting_for_its_renewal=True)
+def test_upgrade_closes_the_address_of_an_outdated_wrapper(lags, exposed):
+    if lags:
+        exposed.reconfigure(
+            delivery=replace(exposed.settings.delivery, scheduler_uri="http://scheduler.test")
+        )
+        exposed.parts.renewals.is_rolling_update = lambda: True
+    exposed.cluster.calls.clear()
+    reconciler = create_reconciler(exposed.parts, exposed.automation.process_observation)
+
+    for _ in range(2):
+        reconciler.run_once()
+
+    assert exposed.cluster.calls[0] == ("delete", "DomainMapping", HOST)
+    assert (exposed.is_open, exposed.recorded.deployment.number) == (False, 1)
+    conditions = {each.reason: each for each in status_of(exposed.describe()).conditions}
+    assert "public URL is closed" in conditions["WrapperOutdated"].title
+    assert "deploy FOLDER --name tp1/p1 --force" in conditions["WrapperOutdated"].remedies[0].command
+
+
+@cases(
+    rollback=lambda site, _: site.do(site.rollback("1")),
+    as_a_prebuilt_image=lambda site, image: site.specify(image=image, configuration=TOKEN_A),
+)
+def test_outdated_wrapper_never_gets_the_address_back(restore, exposed):
+    image = exposed.recorded.deployment.image
+    exposed.complete(exposed.build(TOKEN_A, b"2"), image_digest=OTHER_DIGEST)
+    exposed.settle()
+    assert exposed.is_open
+
+    restore(exposed, image)
+    exposed.settle()
+
+    assert not exposed.is_open
 
 
 # A deployment that Knative may have switched to, although the record does not say so.

@@ -4,13 +4,12 @@ import datetime
 import json
 from collections import defaultdict
 from dataclasses import replace
-from unittest.mock import Mock
 
 import pytest
 
 from automation.assembly import create_reconciler
 from automation.background import renewals
-from automation.compat.replicas import Replica
+from automation.background.renewals import Replica
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId
@@ -20,7 +19,7 @@ from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.drift import drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved, RolloutObserved, ServiceLost
 from components.declarations import Program
-from components.manifests.function import NUMBER, ROLLOUT
+from components.manifests.function import NUMBER
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
@@ -113,10 +112,7 @@ class Site(EmittingWorld):
         path.write_text(json.dumps(document))
 
     def set_replicas(self, *template_hashes, **last):
-        *others, final = (
-            Replica(pod=one, version="0.3.0", port_names=frozenset(), template_hash=one)
-            for one in template_hashes
-        )
+        *others, final = (Replica(template_hash=one) for one in template_hashes)
         self.services.list_replicas = lambda: [*others, replace(final, **last)]
 
 
@@ -391,40 +387,11 @@ def test_rollout_of_a_failed_replica_is_taken_over(running):
 # Stacks of earlier releases
 
 
-def test_stack_with_wrong_outputs_is_renewed(running):
-    running.reconfigure(tenants=SANDBOX)
+def test_stack_without_a_template_digest_is_renewed(running):
     running.write_as_earlier_release(running.recorded)
+    running.reconfigure(tenants=SANDBOX)
 
     assert running.lagging() == {"tp1/p1": ""}
     running.settle()
 
     assert (running.traffic(), running.recorded.deployment.revision) == ([(100, "gvisor")], "revision-2")
-
-
-def test_correct_stack_is_verified_once_without_touching_the_function(running):
-    running.write_as_earlier_release(running.recorded)
-    running.cluster.calls.clear()
-    running.services.service = reads = Mock(wraps=running.services.service)
-
-    assert [running.reconciler.run_once() for _ in range(3)] == [1, 0, 0]
-
-    assert (running.cluster.calls, reads.call_count, running.recorded.rollout) == ([], 1, None)
-    assert ROLLOUT not in running.cluster.the("Service")["metadata"]["labels"]
-
-
-@cases(by_the_reconciler=True, by_a_canary=False)
-def test_revision_name_from_before_an_earlier_renewal_is_corrected(is_reconciled, running):
-    before = running.recorded
-    running.reconfigure(tenants=SANDBOX)
-    running.reconciler.run_once()
-    running.settle()
-    running.write_as_earlier_release(before)
-    if is_reconciled:
-        running.reconciler.run_once()
-        running.settle()
-        assert (running.recorded.deployment.revision, running.latest()) == ("revision-2", "revision-2")
-
-    running.specify(image=OTHER_IMAGE, canary=(10,))
-    running.settle()
-
-    assert running.traffic() == [(90, "gvisor"), (10, "gvisor")]

@@ -21,7 +21,6 @@ async def test_assembles_automation_from_settings(tmp_path, nobody, monkeypatch)
     (errors.FunctionNotReady, 409, 5),
     (errors.FunctionBroken, 409, None),
     (errors.PlanOutdated, 412, None),
-    (errors.ReplicaOutdated, 503, 5),
 )
 def test_errors_have_status_and_retry_after(error, status, seconds):
     assert (error.status, error.retry_after) == (status, seconds)

@@ -21,6 +21,7 @@ import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import quote
 
@@ -124,9 +125,22 @@ class Rabbit:
             if connection.get("vhost") == vhost and user in (None, connection["user"])
         ]
 
-    def disconnect(self, name):
-        """Close a connection from the server side."""
-        self.call("DELETE", f"connections/{quote(name)}")
+    def disconnect(self, vhost, user=None):
+        """Close the connections to a virtual host from the server side, and return their names.
+
+        It waits until it has closed a live one. The list lags behind, so it can name closed connections.
+        """
+        return eventually(lambda: set(filter(self._close_connection, self.connections(vhost, user))))
+
+    def _close_connection(self, name):
+        """Close a connection, and return whether it was open."""
+        try:
+            self.call("DELETE", f"connections/{quote(name)}")
+        except AssertionError as error:
+            if error.__cause__.code != HTTPStatus.NOT_FOUND:
+                raise
+            return False
+        return True
 
 
 class Operator:

@@ -86,8 +86,7 @@ def test_closed_connections_lose_no_event(consume, publish, subscriber, look, ra
     for number, name in enumerate(names):
         publish(name)
         if number % 20 == 10:
-            for connection in rabbit.connections(vhost, user=CONSUMER_USER):
-                rabbit.disconnect(connection)
+            rabbit.disconnect(vhost, user=CONSUMER_USER)
 
     eventually(lambda: {name for name, *_ in subscriber.seen} == set(names))
     eventually(lambda: look[0]() == 0)

@@ -1,12 +1,10 @@
 """Tests that a backlog belongs to its function, and survives its replicas."""
 
-import aio_pika
 import psutil
 import pytest
 
 from components.event_paths import ACCEPTED_HEADER
 from components.manifests.consumer import COMPUTE, PREFETCH
-from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import backlog_queue
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.senders import (
@@ -188,26 +186,6 @@ def test_backlog_survives_all_replicas_and_its_queue_is_then_deleted(replica, su
     eventually(
         lambda: queue_depths(rabbit, vhost, QUEUE) == [] and queue_depths(rabbit, vhost, "-leader") == [0]
     )
-
-
-async def test_delivers_the_shared_backlog_queues_of_the_previous_release(replica, subscriber, rabbit, vhost):
-    queues = {"large": {}, "15": {}, "serial-3": {"x-single-active-consumer": True}}
-    attributes = {"specversion": "1.0", "source": "network.notifi.acme", "type": START_EVENT, "subject": "f"}
-    headers = {"x-consumer-route": "function", **{f"ce-{name}": text for name, text in attributes.items()}}
-    async with await aio_pika.connect(f"amqp://guest:guest@{rabbit.host}:{rabbit.amqp_port}/{vhost}") as amqp:
-        channel = await amqp.channel()
-        for name, arguments in queues.items():
-            queue = f"{ARGS.events_queue}-backlog-{name}"
-            await channel.declare_queue(
-                queue, durable=True, arguments={"x-queue-type": "quorum", **arguments}
-            )
-            await channel.default_exchange.publish(
-                aio_pika.Message(b"{}", headers=headers | {"ce-id": name}), queue
-            )
-
-    replica()
-
-    eventually(lambda: sorted(subscriber.delivered()) == sorted(queues))
 
 
 def test_large_events_of_many_functions_fit_the_memory_limit(replica, subscriber):

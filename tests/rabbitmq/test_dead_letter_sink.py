@@ -48,10 +48,9 @@ def small_queue(rabbit, vhost, start):
 
 
 def cut(rabbit, vhost):
-    """Wait for connections to a virtual host, and have RabbitMQ close them."""
-    for name in eventually(lambda: rabbit.connections(vhost)):
-        rabbit.disconnect(name)
-    eventually(lambda: not rabbit.connections(vhost))
+    """Have RabbitMQ close the live connections to a virtual host, and wait until they are gone."""
+    closed = rabbit.disconnect(vhost)
+    eventually(lambda: not closed.intersection(rabbit.connections(vhost)))
 
 
 def test_stores_body_attributes_and_reason(start, waiting):

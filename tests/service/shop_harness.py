@@ -125,7 +125,7 @@ class ShopHarness(RestHarness):
             for number in range(count)
         )
         records = [InvocationRecord(at=at, ms=9, event=event, revision=revision) for event in events]
-        self.parts.invocation_history.add(function, records)
+        self.parts.invocation_history.append(self.parts.state(function), records)
 
     def log(self, function, text, seconds_ago, revision=1):
         """Write a line into a function's log. All functions share their pods here."""

@@ -94,7 +94,7 @@ class StagesHarness(ShopHarness):
         at = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes_ago)
         event = TriggeringEvent(id=f"{subject}-{minutes_ago}", source=source, type=type, subject=subject)
         record = InvocationRecord(at=milliseconds(at), ms=ms, event=event, revision=1)
-        self.parts.invocation_history.add(function, [record])
+        self.parts.invocation_history.append(self.parts.state(function), [record])
 
     def record_schedule(self, function, schedule, minutes_ago):
         source = f"/apis/v1/namespaces/lambda/pingsources/{function.name}.{schedule}"

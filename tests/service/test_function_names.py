@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from automation.adapters.loki import pod_name_pattern
-from automation.errors import InvalidEvent, ReplicaOutdated
+from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
@@ -158,22 +158,6 @@ async def test_dry_run_predicts_the_name_and_claims_nothing(world):
     assert plan(PRODUCTION) == FALLBACK
 
 
-async def test_no_function_is_renamed_during_a_rolling_update(world):
-    world.services.earlier = "old-pod"
-    deploy(world, PREVIEW)
-
-    for function in (PRODUCTION, SQUATTER):
-        with pytest.raises(ReplicaOutdated, match="old-pod"):
-            deploy(world, function)
-
-
-async def test_earlier_release_cannot_read_the_record_of_a_renamed_function(world):
-    deploy_both(world)
-
-    records = [world.engine.outputs(naming.stack_of(name)).outputs["record"] for name in (TAKEN, FALLBACK)]
-
-    # Earlier releases pass the items to a constructor with two parameters.
-    assert [len(json.loads(record)["function"]) for record in records] == [2, 3]
 
 
 async def test_events_reach_the_renamed_function(make, other_program):

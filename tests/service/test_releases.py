@@ -343,7 +343,7 @@ async def test_promotion_keeps_the_image_and_outlives_its_source(world, app):
     own_fields = ("spec", "promoted_from", "deployed_at", "ready_at", "cause", "revision")
     copied = replace(target.deployment, **{name: getattr(source.deployment, name) for name in own_fields})
     assert (copied, target.build) == (source.deployment, None)
-    assert (target.wary, target.strict_wrappers) == (source.wary, source.strict_wrappers)
+    assert target.strict_wrappers == source.strict_wrappers
     assert target.spec.runtime == source.spec.runtime
     assert "MODE" not in dict(target.configuration.env)
     assert (await client_of(world).get("/functions/acme/one/revisions/1/code")).status_code == 200

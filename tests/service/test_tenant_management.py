@@ -7,7 +7,6 @@ from unittest.mock import Mock
 import pytest
 
 from automation.adapters.loki import Loki
-from automation.compat.replicas import Replica
 from automation.concurrency.documents import Documents
 from automation.errors import DependencyUnavailable, Suspended
 from automation.events.model import FunctionId
@@ -111,14 +110,12 @@ async def test_bad_input_changes_nothing(tenant, body, status, text, world):
     assert not world.objects.objects
 
 
-async def test_only_operators_manage_tenants_and_only_after_a_rolling_update(world):
+async def test_only_operators_manage_tenants(world):
     await world.create("acme/app")
     world.write_tokens(ADMIN, OWN_TOKEN, TOKEN_LINES["reader"], TOKEN_LINES["operator"])
-    world.services.list_replicas = lambda: [Replica(pod="old", version="0.3.0", port_names=frozenset())]
     for method, path in itertools.product(("PUT", "DELETE"), ("/tenants/acme", "/functions/acme/app/pause")):
         for token in (OWN_TOKEN, "reader"):
             assert (await Client(world.app, bearer(token)).request(method, path)).status_code == 403
-        assert "pod old runs an earlier release" in error_text(await world.api.request(method, path), 503)
     assert "deploy permission" in error_text(
         await Client(world.app, bearer("operator")).delete("/tenants/acme"), 403
     )

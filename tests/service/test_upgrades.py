@@ -46,7 +46,7 @@ class Fleet(Platform):
                 {"headers": {}, "body": "{}", "mask": []},
             )
             record = InvocationRecord(at=milliseconds(self.clock.now), ms=1, event=event, sample=sample)
-            self.parts.invocation_history.add(function, [record])
+            self.parts.invocation_history.append(self.parts.state(function), [record])
 
     async def upgrade(self, flags=f"--to {NEW}", status=Exit.DONE):
         report = json.loads((await self.kn(f"upgrade {flags} --yes -o json", status)).out)

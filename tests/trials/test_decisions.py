@@ -246,7 +246,7 @@ async def test_verdict_comes_from_pod_status_and_report(containers, report, text
         event=TriggeringEvent(id="1", source="s", type="t"),
         sample=sample,
     )
-    world.parts.invocation_history.add(world.function, [call])
+    world.parts.invocation_history.append(world.recorded, [call])
     await world.change(tries=True)
     watcher(world).run_once()
     ((name, job),) = world.jobs.all.items()

@@ -1,10 +1,8 @@
 """Tests the list of runs and recorded invocations: content, permissions and retention."""
 
-import base64
 import dataclasses
 import datetime
 import json
-import zlib
 
 import pytest
 
@@ -13,7 +11,7 @@ from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
 from automation.runs import invocation_records, retention
 from automation.runs.invocation_history import RunFilter
-from automation.runs.invocation_records import InvocationRecord, PodInvocationBuffer
+from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from automation.runs.store import Query
 from components.manifests.invocation_history import HistorySettings
@@ -37,8 +35,8 @@ async def world(tmp_path):
     world.put()
     await world.deploy()
     failed = make_invocation(world, 5, code="RUNTIME_ERROR", message="KeyError: 'vat'")
-    world.parts.invocation_history.add(
-        world.function, [*(make_invocation(world, n) for n in range(10) if n != 5), failed]
+    world.parts.invocation_history.append(
+        world.recorded, [*(make_invocation(world, n) for n in range(10) if n != 5), failed]
     )
     at = datetime.datetime.fromtimestamp(failed.at / 1000, datetime.UTC)
     entry = Entry(
@@ -137,24 +135,18 @@ GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
 
 
 @cases(
-    ({"mask": [], "calls": [GOOD, {**GOOD, "body": 1, "headers": []}]}, 2),
-    *(({"mask": [], "calls": [GOOD | bad, GOOD]}, 1) for bad in ({"at": "x"}, {"answer": "{"}, {"error": 1})),
-    ({"mask": [], "calls": [1, GOOD]}, 1),
-    ({"calls": [GOOD]}, 0),
-    ([1], 0),
+    (GOOD, 1),
+    (GOOD | {"body": 1, "headers": []}, 1),
+    *((GOOD | bad, 0) for bad in ({"at": "x"}, {"answer": "{"}, {"error": 1})),
+    (1, 0),
 )
-def test_ignores_malformed_invocation_records(told, count):
-    collector = PodInvocationBuffer(1)
-    collector.feed((), ["no base64", base64.b64encode(zlib.compress(json.dumps(told).encode())).decode()])
-    assert len(collector.invocations()) == count
+def test_ignores_malformed_samples(sample, count):
+    assert len([*invocation_records.parse_sample(sample, [], 1)]) == count
 
 
-def test_invocation_records_are_not_log_lines(world):
+def test_samples_of_old_images_are_not_log_lines(world):
     for second, text in enumerate(["one", "two", '{"calls":"a', "three", '50 %{"calls":"b', '{"calls":"c']):
         world.pods.write("pod", second, text + INVOCATION_RECORD_SUFFIX * ("calls" in text))
     reader = PodReader(world.pods, "pod", 1, 0)
     lines, _ = reader.read(0, tail=2)
-    assert ([line.text for line in lines], reader.invocation_records) == (
-        ["two", "three", "50 %"],
-        ["a", "b", "c"],
-    )
+    assert [line.text for line in lines] == ["two", "three", "50 %"]

@@ -37,9 +37,9 @@ class HttpDeliveryReports:
                 backlogs=backlogs,
                 stalled_seconds=document["stalled_seconds"],
                 alarm=document["alarm"],
-                lost_outcomes=document.get("lost_outcomes", {}),
+                lost_outcomes=document["lost_outcomes"],
             )
-        except (ValueError, KeyError, TypeError):  # The consumer of an earlier release responds with 404.
+        except (ValueError, KeyError, TypeError):
             raise DependencyUnavailable(f"the Broker reports no backlogs: status {response.status}") from None
 
     def close(self) -> None:

@@ -7,14 +7,13 @@ from typing import Any
 
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
 from automation.adapters.kubernetes.rejected_revisions import RejectedRevisions
-from automation.compat.replicas import Replica
+from automation.background.renewals import Replica
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.functions.pod_status import Json
 from automation.settings import AutomationSettings
 from components.manifests import public_address
 from components.manifests.function import CONTAINER, MIN_SCALE, NUMBER, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
-from components.manifests.service import VERSION_LABEL
 from kn_common.kubernetes_client.rest import Conflict, NotFound
 from kn_common.kubernetes_client.selectors import selector_text
 
@@ -110,13 +109,6 @@ class KubernetesRollouts(NamespaceClient):
     def list_replicas(self) -> list[Replica]:
         return [
             Replica(
-                pod=pod["metadata"]["name"],
-                version=pod["metadata"]["labels"].get(VERSION_LABEL, ""),
-                port_names=frozenset(
-                    port.get("name", "")
-                    for container in pod["spec"]["containers"]
-                    for port in container.get("ports", ())
-                ),
                 template_hash=pod["metadata"]["labels"].get("pod-template-hash", ""),
                 stops_at=_deletion_deadline(pod),
             )

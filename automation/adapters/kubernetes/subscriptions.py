@@ -19,7 +19,7 @@ from automation.invocations.subscribers import Subscription
 from automation.ports import Json
 from automation.settings import AutomationSettings
 from components.manifests.function import ANSWERS, ON, config_name
-from kn_common.kubernetes_client.rest import Forbidden, Gone
+from kn_common.kubernetes_client.rest import Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
 
@@ -36,10 +36,8 @@ class KubernetesSubscriptions(NamespaceClient):
 
     def list_all(self) -> tuple[dict[FunctionId, Subscription], str]:
         with translate_errors(self._ERROR_PREFIX):
-            lists = [self._client.list(self._services, labels=_SUBSCRIBER_SELECTOR)]
-            # With a tag in `serviceImage`, a pod can start under the Role of 0.4.0.
-            with contextlib.suppress(Forbidden):
-                lists.append(self._client.list(self._config_maps, labels=_SUBSCRIBER_SELECTOR))
+            paths = self._services, self._config_maps
+            lists = [self._client.list(path, labels=_SUBSCRIBER_SELECTOR) for path in paths]
         subscriptions = dict(_parse_subscription(item) for each in reversed(lists) for item in each["items"])
         return subscriptions, " ".join(each["metadata"]["resourceVersion"] for each in lists)
 
@@ -63,7 +61,7 @@ class KubernetesSubscriptions(NamespaceClient):
                 changes.put(error)
 
         watched = (self._services, HAS_FUNCTION_LABELS), (self._config_maps, _SUBSCRIBER_SELECTOR)
-        for (path, labels), since in zip(watched, version.split(), strict=False):
+        for (path, labels), since in zip(watched, version.split(), strict=True):
             threading.Thread(target=follow, args=(path, labels, since), daemon=True).start()
         try:
             with translate_errors(self._ERROR_PREFIX), contextlib.suppress(Gone):

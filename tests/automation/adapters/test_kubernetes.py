@@ -25,7 +25,6 @@ from automation.secrets import secret_values
 from components.manifests import job_run
 from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels
-from components.manifests.service import VERSION_LABEL
 from components.settings.delivery import DeliverySettings
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
@@ -197,25 +196,11 @@ def test_finds_services_by_function_and_rollout(cluster):
     assert functions.service(FunctionId("acme", "nobody")) is None
 
 
-def test_lists_running_replicas_with_version_and_ports(cluster):
-    ports = [{"name": "http", "containerPort": 8080}]
-    spec = {"containers": [{"name": "service", "image": "registry.test/x", "ports": ports}]}
-    labels = platform_labels("service")
-    cluster.put("Pod", "old", labels, spec=spec, status={"phase": "Running"})
-    cluster.put("Pod", "new", labels | {VERSION_LABEL: "0.3.0"}, spec=spec, status={"phase": "Running"})
-    cluster.put("Pod", "ended", labels, spec=spec, status={"phase": "Failed"})
-
-    replicas = cluster.adapter(KubernetesRollouts).list_replicas()
-
-    assert {(replica.pod, replica.version, *replica.port_names) for replica in replicas} == {
-        ("old", "", "http"),
-        ("new", "0.3.0", "http"),
-    }
-
-
-def test_replicas_have_the_hash_of_their_template(cluster):
+def test_running_replicas_have_the_hash_of_their_template(cluster):
     labels = platform_labels("service") | {"pod-template-hash": "5d8f"}
-    cluster.put("Pod", "replica", labels, spec={"containers": [{"name": "service", "image": "service:1"}]})
+    spec = {"containers": [{"name": "service", "image": "service:1"}]}
+    cluster.put("Pod", "replica", labels, spec=spec)
+    cluster.put("Pod", "ended", labels, spec=spec, status={"phase": "Failed"})
 
     (replica,) = cluster.adapter(KubernetesRollouts).list_replicas()
 

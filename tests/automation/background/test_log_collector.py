@@ -11,7 +11,6 @@ from automation.events.model import FunctionId
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs import sources
 from automation.logs.stored_logs import BucketLogStore
-from automation.runs.store import Query, RunStore
 from components.manifests import invocation_records
 from kn_common.system import REAL, System
 from tests.automation.conftest import Clock
@@ -41,17 +40,15 @@ class CollectorHarness(Pods):
         super().__init__()
         self.system = system
         self.objects, self.cursor, self.clock = MemoryObjects(), MemoryScanCursor(), Clock()
-        self.kept, self.runs = BucketLogStore(self.objects), RunStore(self.objects, self.clock)
-        self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
+        self.kept = BucketLogStore(self.objects)
+        self.metadata, self.collector = {"creationTimestamp": stamp(0)}, self.replica()
 
     def pods(self, function):
         listed = super().pods(function)
-        return [pod | self.fields | {"metadata": pod["metadata"] | self.metadata} for pod in listed]
+        return [pod | {"metadata": pod["metadata"] | self.metadata} for pod in listed]
 
     def replica(self):
-        return FunctionLogCollector(
-            self, self.kept, self.runs.add, state, self.cursor, self.clock, Mock(), self.system
-        )
+        return FunctionLogCollector(self, self.kept, state, self.cursor, self.clock, self.system)
 
     def lines(self):
         return [line.text for line in self.kept.lines(FUNCTION, 0, 0)]
@@ -62,8 +59,7 @@ class CollectorHarness(Pods):
 
 @pytest.fixture
 def world():
-    yield (world := CollectorHarness())
-    world.runs.close()
+    return CollectorHarness()
 
 
 @cases(
@@ -109,7 +105,6 @@ def test_burst_is_stored_in_one_round(world, monkeypatch):
 @cases(False, True)
 def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
     world.write("a", 4.5, "printed by it")
-    world.write("a", 5, failed(5).text)
     if is_away:
         outage = DependencyUnavailable("the storage is away")
         with patch.object(world.objects, "put", side_effect=outage):
@@ -118,31 +113,19 @@ def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
         world.collector.run_once()
     world.written.clear()
     world.collector.run_once()
-    (run,) = world.runs.page(Query()).runs
-    assert (run.function, run.entry.revision, run.attempts) == (FUNCTION, 6, 1)
-    assert run.entry.message == "KeyError: 'vat'"
-    assert run.as_details_json()["lines"][0]["text"] == world.lines()[0] == "printed by it"
-
-
-def test_skips_failures_of_durable_functions(world):
-    container = {"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}
-    world.fields["spec"] = {"containers": [container]}
-    world.write("a", 5, failed(5).text)
-    world.collector.run_once()
-    assert (world.runs.failures([FUNCTION]), world.stored("runs/entries/")) == ({}, 1)
+    assert world.lines() == ["printed by it"]
 
 
 OTHER = FunctionId("other", "function")
 
 
-@cases("read", "put", "add", "keep", "find")
+@cases("read", "put", "find")
 def test_unexpected_error_is_isolated_to_function(broken, world):
-    parts = {"read": world.read, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
+    parts = {"read": world.read, "put": world.kept.put, "find": state}
     intact, errors = parts[broken], []
 
     def fail_for_other(subject, *more, **options):
-        subject = list(subject) if broken == "add" else subject
-        if (subject[0].function if broken == "add" else subject) in (OTHER, "bad"):
+        if subject in (OTHER, "bad"):
             errors.append(subject)
             raise ValueError("nobody expected this")
         return intact(subject, *more, **options)
@@ -152,15 +135,13 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
         Mock(pods=world.pods, read=parts["read"]),
         Mock(last_line_times=world.kept.last_line_times, put=parts["put"]),
     )
-    collector = FunctionLogCollector(
-        logs, store, parts["add"], parts["find"], world.cursor, world.clock, parts["keep"]
-    )
-    world.write("bad", 1, failed(1).text, function=OTHER)
+    collector = FunctionLogCollector(logs, store, parts["find"], world.cursor, world.clock)
+    world.write("bad", 1, "lost", function=OTHER)
     for second in (2, 3):
-        world.write("a", second, failed(second, str(second)).text)
+        world.write("a", second, str(second))
         collector.run_once()
 
-    assert (len(world.lines()), world.runs.failures([FUNCTION])[FUNCTION].count) == (2, 2)
+    assert world.lines() == ["2", "3"]
     assert len(errors) == (2 if broken in ("read", "find") else 1), (
         "only content that cannot be stored is dropped"
     )
@@ -176,34 +157,15 @@ def test_drops_partial_first_line(rest, world):
     assert world.lines() == ["one", "two"]
 
 
-SENDS_RECORDS = {"annotations": invocation_records.annotations(sends_records=True)}
-
-
-def test_log_of_pod_that_sends_records_is_only_text(world):
-    world.metadata |= SENDS_RECORDS
-    printed = [failed(1).text, '{"calls":"forged' + INVOCATION_RECORD_SUFFIX]
+@cases(built_image=(True, 2), prebuilt_or_old_image=(False, 1))
+def test_printed_records_become_no_runs(sends_records, visible, world):
+    world.metadata["annotations"] = invocation_records.annotations(sends_records=sends_records)
+    printed = [failed(1).text, '{"calls":"event data' + INVOCATION_RECORD_SUFFIX]
     for second, text in enumerate(printed, 1):
         world.write("a", second, text)
-    keep = Mock()
-    collector = FunctionLogCollector(
-        world, world.kept, world.runs.add, state, world.cursor, world.clock, keep
-    )
-    collector.run_once()
-    collector.close()
-    assert (world.lines(), world.stored("runs/"), keep.called) == (printed, 0, False)
-
-
-@cases(new_image=(SENDS_RECORDS, 0), old_image=({}, 1))
-def test_with_loki_only_logs_of_old_images_are_read(metadata, count, world):
-    world.metadata |= metadata
-    world.write("a", 1, failed(1).text)
-    collector = FunctionLogCollector(world, None, world.runs.add, state, world.cursor, world.clock, Mock())
-    assert (collector.run_once(), world.reads["a"], len(world.runs.failures([FUNCTION]))) == (
-        count,
-        count,
-        count,
-    )
-    assert world.lines() == []
+    world.collector.run_once()
+    world.collector.close()
+    assert (world.lines(), world.stored("runs/")) == (printed[:visible], 0)
 
 
 @cases(False, True)

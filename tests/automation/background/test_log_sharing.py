@@ -48,8 +48,7 @@ class Fleet(CollectorHarness):
 
 @pytest.fixture
 def fleet():
-    yield (fleet := Fleet())
-    fleet.runs.close()
+    return Fleet()
 
 
 def test_each_pod_is_read_by_one_replica(fleet):
@@ -93,19 +92,6 @@ def test_shares_survive_an_outage_of_the_api_server(fleet):
     assert fleet.poll(*replicas) == before
 
 
-def test_replicas_of_both_releases_wait_for_each_other(fleet):
-    earlier_release = TaskLease(fleet.cursor, fleet.clock, LEASE_DURATION)
-    replica = fleet.replica()
-    for _ in range(6):
-        assert earlier_release.try_acquire()
-        assert fleet.poll(replica) == [0]
-    fleet.clock.now += LEASE_DURATION
-    for _ in range(6):
-        assert fleet.poll(replica) == [len(FUNCTIONS)]
-        assert not earlier_release.try_acquire()
-    replica.close()
-    assert earlier_release.try_acquire()
-    assert fleet.stored_lines() == fleet.printed
 
 
 @cases(crashed=(False, 1), stopped=(True, 0))

@@ -10,7 +10,7 @@ import runtimes
 from automation.builds.code_location import source_locations
 from automation.builds.preparation import prepare
 from automation.builds.wrappers import read_wrappers
-from automation.errors import ReplicaOutdated, SourceNotFound
+from automation.errors import SourceNotFound
 from automation.events.configuration import Configuration, Durable, Layers
 from automation.functions.inputs import CodeRequest
 from components.manifests.function import METRICS_PATH
@@ -334,11 +334,7 @@ def test_kind_and_probe_paths_follow_revision(world):
     events, web = ("parser.handler", "/health", None), ("/_knative-lambda/health", "/_knative-lambda/metrics")
     assert kind(world.build_start()) == events
     world.ready()
-    world.services.earlier = "knative-lambda-builder-1"
-    with expect_error("a web application: control plane pod", ReplicaOutdated):
-        kind(world.build_start(), parser_py=b"app = Flask(__name__)\n")
-    world.services.earlier = ""  # the upgrade has ended
-    assert kind(world.build_start()) == ("web:parser.app", *web)
+    assert kind(world.build_start(), parser_py=b"app = Flask(__name__)\n") == ("web:parser.app", *web)
     named = world.function_deploy(has_source=False, handler="parser.app")
     assert kind(named) == ("web:parser.app", *web)
     assert kind(world.rollback()) == events

@@ -182,10 +182,10 @@ def test_no_op_update_makes_no_calls(site):
 
 
 @cases(**WRITES)
-@pytest.mark.parametrize(("lease", "held", "expired"), [(None, 8, 13), ({"host": "pod", "pid": 1}, 110, 130)])
+@pytest.mark.parametrize(("lease", "held", "expired"), [(None, 8, 13), ({"host": "pod"}, 110, 130)])
 def test_dead_process_holds_stack_until_lease_expires(write, lease, held, expired, site):
     site.die_before("patch", maps(a="2"))
-    if lease:  # as version 0.2.0 wrote it
+    if lease:  # as a removal writes it
         document = json.loads(site.storage.backend.read(REF.checkpoint_key))
         document["checkpoint"]["latest"]["metadata"]["knative-lambda-worker"] = lease
         site.storage.backend.write(REF.checkpoint_key, json.dumps(document).encode())

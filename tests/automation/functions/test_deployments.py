@@ -132,19 +132,6 @@ def test_handler_event_defaults_to_data_and_persists(before, steps, variables):
     assert before.after(steps).state.configuration.env == tuple(variables.items())
 
 
-@cases(
-    (Durable(), "a", (), True),
-    (Durable(), "a", ("b",), True),
-    (Durable(), "a", ("b", "a"), False),
-    built_elsewhere=(Durable(), "", (), False),
-    not_durable=(None, "a", (), False),
-)
-def test_old_durable_wrapper_is_flagged(durable, content, wary, deceivable):
-    spec = Spec(configuration=Configuration(durable=durable))
-    deployment = replace(factories.deployment(), content_hash=content, spec=spec)
-    assert replace(factories.running(), deployment=deployment, wary=wary).has_forgeable_history is deceivable
-
-
 # function.yaml and flags.
 
 

@@ -1,9 +1,11 @@
-"""Replicas of this release and of the second 0.2.0 release change the same record in turn.
+"""Replicas of two releases change the same record in turn, and this release reads the result.
 
-The earlier release's state machine runs in a process of its own. Steps are expressions, which each release
+An earlier release's state machine runs in a process of its own. Steps are expressions, which each release
 evaluates with its own `scenarios`.
 """
 
+import contextlib
+import functools
 import json
 import subprocess
 import sys
@@ -12,9 +14,8 @@ import pytest
 
 from automation.functions import serialization
 from tests.automation.tables import cases
-from tests.releases import extract_release
+from tests.releases import PREVIOUS, extract_release
 
-RELEASE_COMMIT = "e7e5563e"
 REPLICA = """
 from automation.events.configuration import *
 from automation.events.job_limits import JobLimits
@@ -48,25 +49,47 @@ SERVER = "import json, sys\nfor line in sys.stdin: print(apply(*json.loads(line)
 
 
 @pytest.fixture(scope="module")
-def play(tmp_path_factory):
-    """Returns a function that applies steps by the old and the new release in turn."""
-    folder, new = extract_release(RELEASE_COMMIT, tmp_path_factory.mktemp("release")), {}
-    exec(REPLICA, new)
+def releases(tmp_path_factory):
+    """Returns a function that returns the `apply` of a commit, or of this release."""
+    exec(REPLICA, current := {})
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen([sys.executable, "-c", REPLICA + SERVER], cwd=folder, **pipes) as old:
+    with contextlib.ExitStack() as processes:
 
-        def play(*turns):
-            record = ""
-            for turn, steps in enumerate(turns):
-                if turn % 2:
-                    record = new["apply"](record, steps)
-                else:
-                    print(json.dumps([record, steps]), file=old.stdin, flush=True)
-                    record = old.stdout.readline()
-                    assert record, "the earlier release has crashed"
-            return record
+        @functools.cache
+        def start(commit):
+            if not commit:
+                return current["apply"]
+            folder = extract_release(commit, tmp_path_factory.mktemp("release"))
+            command = [sys.executable, "-c", REPLICA + SERVER]
+            process = processes.enter_context(subprocess.Popen(command, cwd=folder, **pipes))
 
-        yield play
+            def apply(record, steps):
+                print(json.dumps([record, steps]), file=process.stdin, flush=True)
+                record = process.stdout.readline()
+                assert record, f"release {commit} has crashed"
+                return record
+
+            return apply
+
+        yield start
+
+
+@pytest.fixture(params=[(PREVIOUS, ""), ("e7e5563e", "87cda612")], ids=["rolling_update", "stored_by_0_2_0"])
+def play(request, releases):
+    """Returns a function that applies steps by an old and a new release in turn.
+
+    The update from 0.2.0 to 0.3.0 has left records that are still stored. This release takes the last turn
+    of the new one.
+    """
+
+    def play(*turns):
+        record = ""
+        for turn, steps in enumerate(turns):
+            is_last_of_new = turn % 2 and turn == len(turns) - 1
+            record = releases("" if is_last_of_new else request.param[turn % 2])(record, steps)
+        return record
+
+    return play
 
 
 @cases(
@@ -75,10 +98,9 @@ def play(tmp_path_factory):
     "live('v1', public=PUBLIC), file('v2')",
     "live('v1', jobs=JOBS), delete()",
 )
-def test_rewritten_record_only_gains_one_field(steps, play):
+def test_rewritten_record_keeps_every_field(steps, play):
     rewritten = json.loads(serialization.dumps(serialization.loads(record := play(steps))))
-    assert rewritten.pop("additions")
-    assert rewritten == json.loads(record)
+    assert rewritten == {"additions": rewritten["additions"]} | json.loads(record)
 
 
 LIMITED = "live('v1', max_scale=3)"

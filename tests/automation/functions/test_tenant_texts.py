@@ -1,5 +1,8 @@
 """Tenant-controlled text in pod statuses and in records of earlier versions."""
 
+from dataclasses import replace
+from automation.functions import serialization
+from tests.automation import factories
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.pod_status import process_exits
 from components.manifests.function import CONTAINER
@@ -16,10 +19,11 @@ def test_handles_any_termination_message(line, expected):
     ]
 
 
-def test_pending_plan_hides_verdict_error_text():
+def test_stored_plan_hides_verdict_error_text():
     line = "calls: the last call fails: KeyError%s in a.py, line 3"
     ids = {"plan_id": "p", "id": "1", "source": "s", "type": "t", "rules": (), "correlation_id": "c"}
     plan = PendingApproval(
         **ids, changes={}, time=NOW, at=NOW, expires_at=NOW, summary=(line % ": 'ada@example.org'",)
     )
-    assert plan.as_json()["summary"] == [line % ""]
+    stored = serialization.dumps(replace(factories.running(), pending_approval=plan))
+    assert serialization.loads(stored).pending_approval.as_json()["summary"] == [line % ""]

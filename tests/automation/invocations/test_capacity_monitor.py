@@ -111,10 +111,6 @@ def test_hundreds_of_revisions_are_retried_in_batches(cluster):
     assert len(cluster.patches) == len(dict(cluster.patches)) == 500
 
 
-def test_shortage_is_reported_while_quotas_cannot_be_listed(cluster):
-    cluster.monitor.list_quotas = raise_unavailable
-    cluster.monitor.run_once()
-    assert (cluster.monitor.find(FUNCTION), cluster.patches) == (Shortage(QUOTA_FULL, QUOTA), [])
 
 
 def test_shortage_is_reported_while_revisions_cannot_be_patched(cluster):

@@ -3,10 +3,9 @@
 import json
 import math
 
-from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.logs.invocation_lines import EventLines, correlated
 from automation.logs.lines import SECOND, PodLine, parse_message, progress
-from tests.automation.factories import FUNCTION, NOW, at
+from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
 
 IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
@@ -76,10 +75,6 @@ def logged(second, message, call, *, duration_ms=1000, **fields):
     return line(second, json.dumps(record | fields))
 
 
-def calls():
-    return FailedInvocationParser(FUNCTION, OpenEvents())
-
-
 def failed(second, call="1", error="KeyError: 'vat'", **fields):
     return logged(second, FAILED["message"], call, error_code="RUNTIME_ERROR", error=error, **fields)
 
@@ -116,7 +111,6 @@ def test_tolerates_forged_runtime_lines(reported):
     forged = line(5, json.dumps(json.loads(END.text) | reported))
     lines = [line(4.9, json.dumps({"invocation": "x"})), forged, failed(6)]
     assert (lines[-1] in of_event(*lines), forged in correlated(lines, "c-1")) == (True, True)
-    assert [entry.kind for entry in calls().feed(lines)] == ["failed"]
 
 
 def test_progress_comes_from_latest_line():

@@ -140,21 +140,11 @@ def test_dry_run_does_not_bypass_gate(make_world):
         world.do(by("ann", deletion, approves=True))
 
 
-@cases(
-    ("d1", {}),
-    ("d2", {}),
-    ("d1", {"outdated": True}),
-    ("d1", {"changes": {"delete": 4}}),
-    ("d1", {"steps": ()}),
-)
-def test_legacy_plan_approves_only_its_event(id, other, gated):
-    gated.record(
-        pending_approval=replace(
-            gated.recorded.pending_approval, base_version="7", plan_id=EARLIER_ID, **other
-        )
-    )
-    with expect_error("…" if other or id != "d1" else "", PlanOutdated):
-        assert gated.do(with_meta(gated.deletion, id=id, plan_id=EARLIER_ID)).status == "deleted"
+def test_stored_plan_of_0_1_0_is_outdated(gated):
+    stored = replace(gated.recorded.pending_approval, base_version="7", plan_id=EARLIER_ID)
+    gated.record(pending_approval=stored)
+    with expect_error("is outdated: the current plan for this event is", PlanOutdated):
+        gated.do(with_meta(gated.deletion, plan_id=EARLIER_ID))
 
 
 def test_only_later_event_supersedes_pending_plan(gated):

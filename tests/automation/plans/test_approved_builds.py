@@ -66,13 +66,6 @@ def test_approval_excludes_other_settings(world, started):
     assert world.complete(started).status == "parked"
 
 
-def test_legacy_approval_covers_only_build(world):
-    world.do(event := scale(world))
-    steps = {"changes": {"replace": 1}, "steps": ("replace kubernetes:batch/v1:Job build-job",)}
-    world.record(
-        pending_approval=replace(world.recorded.pending_approval, base_version="7", plan_id="plan-0", **steps)
-    )
-    assert world.complete(world.do(with_meta(event, plan_id="plan-0"))).status == "parked"
 
 
 def test_ungated_approval_does_not_cover_later_gate(world):

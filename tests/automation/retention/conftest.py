@@ -58,7 +58,7 @@ class StorageWorld(World):
         )
         return super().connect(
             store=resources.add(S3Store(self.settings, require_room=volume.require_room_for_code)),
-            objects=PolledObjects(objects, assembly.POLLED_PREFIXES, lambda: False, system),
+            objects=PolledObjects(objects, assembly.POLLED_PREFIXES, system),
             aging_objects=objects,
             volume=volume,
             resources=resources,

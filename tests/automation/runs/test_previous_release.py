@@ -1,4 +1,4 @@
-"""A replica of 0.3.0 and one of this release share a bucket, as in a rolling update."""
+"""This release reads what earlier ones have stored, and shares a bucket with the previous one."""
 
 import pickle
 import subprocess
@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from automation.background.index_repair import REPAIR_SECONDS, IndexRepair
+from automation.background.index_repair import IndexRepair
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import MAX_RECENT
 from automation.runs.store import Query
-from tests.automation.factories import FUNCTION
-from tests.releases import extract_release
+from tests.automation.factories import FUNCTION, running
+from tests.releases import PREVIOUS, extract_release
 
 REPLICA = """
 import pickle, sys
@@ -35,9 +35,12 @@ while sys.stdin.buffer.peek():
 """
 
 
-@pytest.fixture(scope="module")
-def process(tmp_path_factory):
-    folder = extract_release("87cda612", tmp_path_factory.mktemp("release"))
+only_previous = pytest.mark.parametrize("process", [PREVIOUS], indirect=True)
+
+
+@pytest.fixture(scope="module", params=[PREVIOUS, "87cda612"])
+def process(request, tmp_path_factory):
+    folder = extract_release(request.param, tmp_path_factory.mktemp("release"))
     with subprocess.Popen(
         [sys.executable, "-c", REPLICA], cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as process:
@@ -58,56 +61,42 @@ def old(process, storage):
     return evaluate
 
 
-def test_failures(old, storage):
-    old("runs.add(items)", first := storage.failure("before", more=4))
-    runs = storage.open_runs()
-    repair = IndexRepair(storage.objects, runs, storage.now)
-    assert repair.run_once() == 1
-    old("runs.add(items)", storage.failure("during"))
-    runs.add([storage.failure("new")])
-    assert [run.entry.event.id for run in runs.page(Query(third_party_id="tp1")).runs] == [
-        "new",
-        "during",
-        "before",
-    ]
-    storage.seconds += REPAIR_SECONDS
-    assert repair.run_once() == 1
-    assert runs.failures([FUNCTION])[FUNCTION].count == old("runs.failures()[FUNCTION].count") == 7
-    old("runs.dismiss(items, 'ann')", first.run_id)
-    runs.find_and_repair(first.run_id)
-    assert [run.state for run in runs.failures([FUNCTION])[FUNCTION].runs] == [
-        "failed",
-        "failed",
-        "cancelled",
-    ]
-
-
-def test_invocation_history(old, storage):
-    history = storage.open_history()
+def test_stored_data_opens(old, storage):
+    old("runs.add(items)", storage.failure("before", more=4))
     old("history.add(FUNCTION, items)", storage.invocation("before"))
-    history.add(FUNCTION, [new := storage.invocation("new")])
-    old("history.add(FUNCTION, items)", storage.invocation("during"))
-    assert {item.event.id for item in history.list_invocations(FUNCTION)} == {"before", "new", "during"}
-    history.add(FUNCTION, map(storage.invocation, range(MAX_RECENT)))
-    assert old("len(history.list_invocations(FUNCTION))") == MAX_RECENT + 3
-    assert old("history.find(*items, with_data=False).entry.event.id", new.id_for(FUNCTION)) == "new"
-
-
-@pytest.mark.parametrize("tail", [0, 3])
-def test_logs(old, storage, tail):
     old("logs.put(FUNCTION, items)", storage.line("before"))
-    storage.open_logs().put(FUNCTION, [new := storage.line("new")])
-    assert old("[line.text for line in logs.lines(FUNCTION, 0, 0)]") == ["before"]
-    # An old replica that takes over a pod resumes after the last line that it knows.
-    old("logs.put(FUNCTION, items)", new, storage.line("during"))
-    assert [line.text for line in storage.open_logs().lines(FUNCTION, 0, tail)] == ["before", "new", "during"]
+    runs, history, logs = storage.open_runs(), storage.open_history(), storage.open_logs()
+
+    IndexRepair(storage.objects, runs, storage.now).run_once()
+    runs.add([storage.failure("new")])
+    history.append(running(), [storage.invocation("new")])
+    logs.put(FUNCTION, [storage.line("new")])
+
+    assert [run.entry.event.id for run in runs.page(Query(third_party_id="tp1")).runs] == ["new", "before"]
+    assert runs.failures([FUNCTION])[FUNCTION].count == 6
+    assert [item.event.id for item in history.list_invocations(FUNCTION)] == ["new", "before"]
+    for tail in (0, 2):
+        assert [line.text for line in logs.lines(FUNCTION, 0, tail)] == ["before", "new"]
 
 
-def test_dropped_records(old, storage):
-    dropped = DroppedRecords(storage.objects, storage.open_runs().budget)
-    dropped.add(FUNCTION, 1, storage.now())
-    old("DroppedRecords(objects).add(FUNCTION, 2, now)")
-    assert (dropped.count(Query(), storage.now()), old("DroppedRecords(objects).count(Query(), now)")) == (
-        3,
-        2,
-    )
+def test_stored_dismissal_opens(old, storage):
+    old("runs.add(items)", failure := storage.failure("dismissed"))
+    IndexRepair(storage.objects, runs := storage.open_runs(), storage.now).run_once()
+    old("runs.dismiss(items, 'ann')", failure.run_id)
+    runs.find_and_repair(failure.run_id)
+    assert [run.state for run in runs.failures([FUNCTION])[FUNCTION].runs] == ["cancelled"]
+
+
+@only_previous
+def test_previous_release_reads_what_this_one_stores(old, storage):
+    history, runs = storage.open_history(), storage.open_runs()
+    runs.add([storage.failure("new")])
+    history.append(running(), [new := storage.invocation("new"), *map(storage.invocation, range(MAX_RECENT))])
+    storage.open_logs().put(FUNCTION, [storage.line("new")])
+    DroppedRecords(runs.budget).add(FUNCTION, 2, storage.now())
+
+    assert old("runs.failures([FUNCTION])[FUNCTION].count") == 1
+    assert old("len(history.list_invocations(FUNCTION))") == MAX_RECENT + 1
+    assert old("history.find(*items, with_data=False).entry.event.id", new.id_for(FUNCTION)) == "new"
+    assert old("[line.text for line in logs.lines(FUNCTION, 0, 0)]") == ["new"]
+    assert old("DroppedRecords(objects, runs.budget).count(Query(), now)") == 2

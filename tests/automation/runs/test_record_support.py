@@ -1,4 +1,4 @@
-"""Tests which pods send invocation records, and which have their logs parsed."""
+"""Tests which pods send invocation records."""
 
 import dataclasses
 import json
@@ -65,7 +65,7 @@ def test_image_without_a_runtime_is_unchanged(world):
     assert channel_of(template_of(world, handler="Dockerfile")) == (False, False)
 
 
-def test_prebuilt_image_sends_records_and_has_its_log_parsed(world):
+def test_prebuilt_image_gets_the_url_for_records(world):
     world.specify(has_source=False, image=f"{world.settings.image_repository}@{OTHER_DIGEST}")
 
     assert channel_of(template_of(world)) == (True, False)

@@ -1,12 +1,10 @@
-"""Stored runs and their listings, and the extraction of failed invocations from logs."""
+"""Stored runs and their listings, the sampling of failures, and their stack frames."""
 
 from dataclasses import replace
 
 import pytest
 
-from automation.compat.failure_logs import FailedInvocationParser, OpenEvents
 from automation.events.model import FunctionId
-from automation.logs.invocation_lines import MAX_LINES
 from automation.logs.lines import parse_message
 from automation.runs.failure_samples import (
     MAX_EVENT_BYTES,
@@ -26,7 +24,7 @@ from automation.runs.record import (
 from automation.runs.stack_frames import user_frames
 from automation.runs.store import Query, RunStore
 from tests.automation.factories import FUNCTION, at
-from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
+from tests.automation.logs.test_lines import failed
 from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
 
@@ -136,50 +134,22 @@ def test_predicts_next_delivery_attempt(entries, now, next_try):
     ]
 
 
-# Failed invocations in a pod's log.
-
-OWN = [line(4.5, "printed by it"), logged(4.6, "logged by it", "1")]
-MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES + 50)]
-
-
 @cases(
-    ([line(1, "long before"), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")], OWN),
-    (MANY, MANY[-MAX_LINES:]),
-    the_functions_own_are_no_failed_calls=([failed(1, logger="mine"), line(2, failed(2).text[:-1])], []),
+    similar=([f"KeyError: '{n}'" for n in range(10)], 10, [0, 0, 10 - MAX_SIMILAR_FAILURES]),
+    of_two_kinds=([f"Error{n // 4}: no" for n in range(5)], 5, [0, 0, 1, 0]),
+    too_many=([f"Error{n}: no" for n in range(MAX_RECORDED_FAILURES + 5)], 25, [*[0] * 19, 5]),
+    tried_again_and_again=(["KeyError: 'vat'"] * 48, 12, [0, 0, 12]),
 )
-def test_failure_has_event_error_and_lines(lines, own):
-    (failure,) = calls().feed([*lines, failed(5, stack="the stack")])
-    assert (failure.event.id, failure.event.type, failure.event.source) == ("e-1", "order.created", "shop")
-    assert (failure.code, failure.message, failure.stack) == ("RUNTIME_ERROR", "KeyError: 'vat'", "the stack")
-    assert (failure.revision, failure.duration_ms, failure.at) == (7, 1000, at(5))
-    assert failure.lines == tuple((pod_line.at, pod_line.text) for pod_line in own)
-
-
-@cases(
-    similar=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_SIMILAR_FAILURES]),
-    of_two_kinds=([failed(n, str(n), f"Error{n // 4}: no") for n in range(5)], [0, 0, 1, 0]),
-    too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED_FAILURES + 5)], [*[0] * 19, 5]),
-    tried_again_and_again=([failed(n, str(n % 12)) for n in range(48)], [0, 0, 12]),
-)
-def test_samples_similar_failures_and_counts_rest(lines, counted):
-    recorded = sample_failures(calls().feed(lines))
+def test_samples_similar_failures_and_counts_rest(errors, events, counted):
+    recorded = sample_failures(
+        entry(n, str(n % events), message=error, is_repetition=n >= events) for n, error in enumerate(errors)
+    )
     assert [failure.more for failure in recorded] == counted
-    assert recorded[-1].at == at(len(lines) - 1)
+    assert recorded[-1].at == at(len(errors) - 1)
 
 
-def test_later_success_in_any_pod_is_recorded():
-    events = OpenEvents()
-    lines = [failed(1, "1"), logged(2, HANDLED, "2")]
-    assert [result.kind for result in FailedInvocationParser(FUNCTION, events).feed(lines)] == ["failed"]
-    again = [logged(3, HANDLED, "1"), logged(4, HANDLED, "1")]
-    (success,) = FailedInvocationParser(FUNCTION, events).feed(again)
-    assert (success.kind, success.event.id, success.at) == ("succeeded", "e-1", at(3))
-
-
-def test_detects_failure_after_unterminated_output():
+def test_formats_failure_after_unterminated_output():
     last = failed(1)
-    (failure,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
-    assert failure.message == "KeyError: 'vat'"
     assert (
         parse_message(f"30 %...{last.text}").text
         == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"

@@ -46,7 +46,7 @@ def test_flood_is_counted_and_leaves_room_for_other_failures(storage):
         runs.add([storage.failure(number)], b"{}")
     failures = runs.failures([FUNCTION])[FUNCTION]
     assert (failures.count, len(failures.runs), failures.has_more) == (20, 8, True)
-    assert DroppedRecords(storage.objects, runs.budget).count(Query(), storage.now()) == 12
+    assert DroppedRecords(runs.budget).count(Query(), storage.now()) == 12
     assert runs.event(storage.failure(19).run_id) is None
     storage.seconds += 1
     others = [

@@ -12,7 +12,7 @@ from automation.errors import Saturated
 from automation.events.model import FunctionId
 from automation.runs.invocation_history import MAX_RECENT
 from automation.runs.store import Query
-from tests.automation.factories import FUNCTION
+from tests.automation.factories import FUNCTION, running
 
 
 def test_invocation_does_not_rewrite_the_history(storage):
@@ -22,8 +22,10 @@ def test_invocation_does_not_rewrite_the_history(storage):
         storage.seconds += 60
         return storage.invocation(event, sample={"body": chance.randbytes(300).hex(), "mask": []})
 
-    history.add(FUNCTION, map(invoke, range(500)))
-    requests = storage.objects.measure(lambda: [history.add(FUNCTION, [invoke(n)]) for n in range(500, 560)])
+    history.append(running(), [*map(invoke, range(500))])
+    requests = storage.objects.measure(
+        lambda: [history.append(running(), [invoke(n)]) for n in range(500, 560)]
+    )
     assert requests["PUT"] == 60 + 1 + 2, "one move to the large object, and one hour in the index"
     assert sum(storage.objects.written) < 60 * 20_000
     assert [int(item.event.id) for item in history.list_replayable(FUNCTION)] == [*range(559, 59, -1)]
@@ -35,11 +37,11 @@ def test_invocation_of_another_replica_survives_a_move(storage, monkeypatch):
     def interrupt(key, change):
         if "_recent" not in key:
             monkeypatch.undo()
-            storage.open_history().add(FUNCTION, [storage.invocation("other")])
+            storage.open_history().append(running(), [storage.invocation("other")])
         return update(key, change)
 
     monkeypatch.setattr(storage.objects, "update", interrupt)
-    storage.open_history().add(FUNCTION, map(storage.invocation, range(MAX_RECENT + 1)))
+    storage.open_history().append(running(), [*map(storage.invocation, range(MAX_RECENT + 1))])
     assert len(storage.open_history().list_invocations(FUNCTION)) == MAX_RECENT + 2
 
 
@@ -48,7 +50,7 @@ def test_invocation_a_second_needs_one_write_in_most_minutes(storage):
 
     def store_minute(minute):
         invocations = [storage.invocation(60 * minute + second) for second in range(60)]
-        return storage.objects.measure(lambda: history.add(FUNCTION, invocations))["PUT"]
+        return storage.objects.measure(lambda: history.append(running(), invocations))["PUT"]
 
     store_minute(0)
     assert [*map(store_minute, range(1, 7))] == [1, 1, 1, 1, 2, 1]
@@ -59,7 +61,7 @@ def test_one_invocation_a_minute_needs_under_1000_inodes_a_day(storage):
     history, logs, runs, inodes = storage.open_history(), storage.open_logs(), storage.open_runs(), []
     for minute in range(101):
         storage.seconds += 60
-        history.add(FUNCTION, [storage.invocation(minute)])
+        history.append(running(), [storage.invocation(minute)])
         if minute * 60 % FLUSH_SECONDS == 0:
             logs.put(FUNCTION, [storage.line("handled")])
         if minute % 100 == 0:

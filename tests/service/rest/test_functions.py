@@ -49,7 +49,7 @@ async def test_pages_list_each_match_once(client, several):
 
     assert (first["phase"], first["build_status"], first["revision"]) == ("building", "running", None)
     assert " ".join(sorted(first)) == (
-        "build_id build_status deceivable deployed desired_at failed_calls given_up image_uri last_failure "
+        "build_id build_status deployed desired_at failed_calls given_up image_uri last_failure "
         "max_cpu_millicores max_instances max_memory_mib parked parser_id phase revision status "
         "third_party_id why"
     )

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.compat.plan_ids import legacy_plan_id
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
 from automation.functions import plan_ids
@@ -71,17 +70,12 @@ async def test_lists_plans_until_approved_or_expired(client, world, monkeypatch)
     assert await listed_names(client, "/plans") == NAMES[2:-1]
 
 
-@cases(
-    (False, ["a/b", "c/d"], 200, ["c/d"]),
-    (True, ["a/b"], 200, []),
-    (True, ["a/b", "c/d"], 404, ["a/b", "c/d"]),
-)
-async def test_approval_affects_only_its_function(
-    by_0_1_0, names, status, waiting, client, world, monkeypatch
-):
+@cases(own_ids=(False, 200, ["c/d"]), id_that_0_1_0_shared=(True, 404, ["a/b", "c/d"]))
+async def test_approval_affects_only_its_function(is_shared, status, waiting, client, world, monkeypatch):
+    names = ["a/b", "c/d"]
     with monkeypatch.context() as earlier:
-        if by_0_1_0:
-            earlier.setattr(plan_ids, "plan_id", lambda _, contents: legacy_plan_id(contents))
+        if is_shared:
+            earlier.setattr(plan_ids, "plan_id", lambda *_: "plan-" + "0" * 32)
         for name in names:
             await deploy(world, name)
         paths = [await ask_to_delete(client, subject=name) for name in names]

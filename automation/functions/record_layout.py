@@ -1,15 +1,11 @@
 """Converts between a function's state and the layout of its record, which earlier releases also use.
 
 Earlier releases store the latest settings on the function itself, and only a `configuration` with each
-deployment. Those fields are still written, so that an older replica works during a rolling update. Everything
-else that specs, restarts, releases and upgrades need is in one field of the record, `additions`, because
-release 0.1.0 rejects unknown fields at any deeper level.
+deployment. Those fields are still written, because the previous release reads them. Everything else that
+specs, restarts, releases and upgrades need is in one field of the record, `additions`.
 
-An older replica drops that field, or keeps it without updating it. An addition therefore counts only for the
-object whose key and checksum it has. What is missing is inferred, as for a record of an earlier release.
-
-The serializer calls this module, so it cannot be in `automation.compat`. Old wordings of stored messages are
-in `compat_texts` and `compat_plan_lines`, which the state's own types import.
+Releases before 0.3.0 dropped that field, or kept it without updating it. An addition therefore counts only
+for the object whose key and checksum it has. What is missing is inferred.
 """
 
 import itertools
@@ -19,6 +15,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.events.configuration import ENV_PREFIX
+from automation.functions.old_wordings import update_wordings
 
 Json = dict[str, Any]
 
@@ -60,6 +57,7 @@ def write_record(record: Json, latest_spec: Json) -> None:
 
 def read_record(record: Json) -> None:
     """Convert a record of any release to a state's fields."""
+    update_wordings(record)
     additions = record.pop("additions", {})
     is_changed = additions.get("checksum") != _checksum(record, *_SPEC_FIELDS)
     latest = _take(record, "configuration", *_SPEC_FIELDS)
@@ -129,7 +127,7 @@ def _read_build(build: Json, addition: Json, latest: Json, *, is_changed: bool) 
 
 
 def _find_addition(additions: list[Json], key: int | str, checksum: int) -> Json:
-    """Return a deployment's own addition, or else that of a deployment which an older replica has copied."""
+    """Return a deployment's own addition, or else that of the deployment of which it is a copy."""
     matching = [addition for addition in additions if addition["checksum"] == checksum]
     own = [addition for addition in matching if addition["key"] == key]
     return (own or matching)[-1] if matching else {}
