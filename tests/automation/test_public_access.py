@@ -159,8 +159,6 @@ def test_no_traffic_split_with_more_permissive_revision(before, after, is_split,
     assert site.is_open
 
 
-
-
 # Rollbacks.
 
 

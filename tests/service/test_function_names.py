@@ -158,8 +158,6 @@ async def test_dry_run_predicts_the_name_and_claims_nothing(world):
     assert plan(PRODUCTION) == FALLBACK
 
 
-
-
 async def test_events_reach_the_renamed_function(make, other_program):
     world = make(settings={"function_url": f"{other_program.url}/{{name}}"})
     paths = []

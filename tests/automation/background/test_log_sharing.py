@@ -10,7 +10,7 @@ import pytest
 from automation.background import log_gaps
 from automation.background.log_collector import LEASE_DURATION, LOG_SECONDS
 from automation.events.model import FunctionId
-from automation.periodic.task_leases import Position, TaskLease
+from automation.periodic.task_leases import Position
 from tests.automation.background.test_log_collector import CollectorHarness, PodTime
 from tests.automation.tables import cases
 
@@ -90,8 +90,6 @@ def test_shares_survive_an_outage_of_the_api_server(fleet):
     before = fleet.poll(*replicas)
     fleet.clock.now += 3 * LEASE_DURATION
     assert fleet.poll(*replicas) == before
-
-
 
 
 @cases(crashed=(False, 1), stopped=(True, 0))

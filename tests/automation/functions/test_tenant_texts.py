@@ -1,11 +1,12 @@
 """Tenant-controlled text in pod statuses and in records of earlier versions."""
 
 from dataclasses import replace
+
 from automation.functions import serialization
-from tests.automation import factories
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.pod_status import process_exits
 from components.manifests.function import CONTAINER
+from tests.automation import factories
 from tests.automation.factories import NOW
 from tests.automation.tables import cases
 

@@ -111,8 +111,6 @@ def test_hundreds_of_revisions_are_retried_in_batches(cluster):
     assert len(cluster.patches) == len(dict(cluster.patches)) == 500
 
 
-
-
 def test_shortage_is_reported_while_revisions_cannot_be_patched(cluster):
     cluster.monitor.annotate_revision = raise_unavailable
     with pytest.raises(DependencyUnavailable):

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration
 from automation.events.job_limits import JobLimits
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
-from tests.automation.factories import approving, dry, with_meta
+from tests.automation.factories import approving, dry
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
 
@@ -64,8 +64,6 @@ def test_approval_excludes_other_settings(world, started):
         assert world.do(scale(world, max_scale, has_source=False)).status == "updated"
     world.reconfigure(gates=ALL)
     assert world.complete(started).status == "parked"
-
-
 
 
 def test_ungated_approval_does_not_cover_later_gate(world):
