@@ -30,7 +30,6 @@ CheckResult = tuple[str, bool | None, str, str]
 
 _LABELS: Final = {"service": "control plane", "rights": "permissions"}
 """Table labels of the checks whose name in JSON output is different."""
-_NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
 _ENVIRONMENT: Final = "platform"
 _ENV_DOCTOR_HINT: Final = "in the environment's project folder, run: kn-lambda env doctor"
 _FUNCTION_KINDS: Final = "ksvc,domainmappings,triggers,pingsources,cronjobs,configmaps,serviceaccounts"
@@ -186,7 +185,7 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
     unreadable: list[str] = []
     for function in all_functions(service, unreadable.append):
         for condition in conditions.needing_attention(function["status"]["conditions"]):
-            ok = False if condition["reason"] in _NEED_REBUILD else None
+            ok = False if condition["reason"] == "WrapperOutdated" else None
             yield (
                 "function",
                 ok,

@@ -63,7 +63,6 @@ class EmittingWorld(World):
             kinds=self.kinds,
             environment="local",
             url_of=self.settings.url_of,
-            awaits_readiness=self.settings.has_defaults("v0.5"),
         )
         sinks = [
             GuardedSink(listener, CircuitBreaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)

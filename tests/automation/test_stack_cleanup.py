@@ -5,9 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
-from components.settings.functions import FUNCTION, SERVICE, FunctionSettings
 
 pytestmark = pytest.mark.virtual_clock
 
@@ -57,19 +55,3 @@ def test_reads_only_changed_or_building_stacks(world):
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     world.cleanup.run_once()
     assert [call.args[0] for call in reads.call_args_list] == ["fn-tp1-p1", "fn-tp1-p3"]
-
-
-def test_reroutes_durable_events_without_new_revision(world):
-    """Events go to the control plane after an upgrade, and to the functions before a downgrade."""
-
-    def swept(where):
-        world.reconfigure(functions=FunctionSettings(durable_events=where))
-        world.cleanup.run_once()
-        assert world.cluster.the("Service")["spec"]["template"] == template
-        return world.cluster.the("Trigger")["spec"]["subscriber"]
-
-    world.specify(image="registry.test/a:1", configuration=Configuration(durable=Durable()))
-    template = world.cluster.the("Service")["spec"]["template"]
-    assert swept(FUNCTION)["ref"]["name"] == "lambda-tp1-p1"
-    assert swept(SERVICE) == {"uri": world.settings.start_events_url}
-    assert swept(FUNCTION)["ref"]["name"] == "lambda-tp1-p1"

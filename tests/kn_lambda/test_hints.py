@@ -89,14 +89,14 @@ def test_every_hint_parses():
     assert {hint for hint in hints if re.search("[A-Z]{3}", hint)} == PLACEHOLDER_HINTS
 
 
-OLD = json_response(**with_status(describe(factories.with_three_revisions()) | {"deceivable": True}))
+OLD = json_response(**with_status(describe(factories.with_three_revisions()) | {"outdated_wrapper": True}))
 NO_SUBSCRIBER = json_response(status="acknowledged", message="nothing to do")
 
 
 @cases(
-    (".", "describe tp1/parser1", OLD, "next: kn-lambda deploy parser1 --name tp1/parser1"),
-    ("parser1", "describe tp1/parser1", OLD, "next: kn-lambda deploy . --name tp1/parser1"),
-    ("..", "describe tp1/parser1", OLD, "next: kn-lambda deploy FOLDER --name tp1/parser1"),
+    (".", "describe tp1/parser1", OLD, "next: kn-lambda deploy parser1 --name tp1/parser1 --force"),
+    ("parser1", "describe tp1/parser1", OLD, "next: kn-lambda deploy . --name tp1/parser1 --force"),
+    ("..", "describe tp1/parser1", OLD, "next: kn-lambda deploy FOLDER --name tp1/parser1 --force"),
     (".", "build ls parser1", json_response(builds=[]), "to start one: kn-lambda deploy parser1"),
     (
         ".",

@@ -229,4 +229,4 @@ def _create_settings(environment):
     )
     rules = [{"name": environment.gate, "when": _GATES[environment.gate]}] if environment.gate else ()
     rollout = RolloutPolicy(failures=FailureLimit(percent=5, watch_seconds=WAIT_SECONDS))
-    return create_settings(rules, tenants=tenants, rollout=rollout, defaults="v0.5")
+    return create_settings(rules, tenants=tenants, rollout=rollout)

@@ -15,7 +15,7 @@ from tests.rabbitmq.test_consumer_overload import REPLY
 from tests.rabbitmq.test_consumer_overload import limit as limit
 from tests.waiting import eventually
 
-SHARES = {"RELEASE_DEFAULTS": "v0.5", "DLQ_MAX_LENGTH": "10"}
+SHARES = {"DLQ_MAX_LENGTH": "10"}
 INVOCATION = {"ce-type": START_EVENT, "ce-subject": "pay", "ce-knativeerrordest": ""}
 
 
@@ -88,9 +88,9 @@ def test_response_above_the_message_limit_is_a_final_failure(replica, subscriber
     assert subscriber.paths.count(path("pay")) == 1
 
 
-def test_consumer_of_an_earlier_stack_reports_at_once_and_keeps_all(replica, start, fail, limit):
+def test_consumer_without_a_count_reports_at_once_and_keeps_all(replica, start, fail, limit):
     limit("dead letters", 1)
-    consumer = replica(RELEASE_DEFAULTS="v0.4", SUBSCRIBER_TYPES=ERROR, DELIVERY_RETRIES="1")
+    consumer = replica(SUBSCRIBER_TYPES=ERROR, DELIVERY_RETRIES="1")
 
     assert [fail(consumer, 500)["willReplay"] for _ in range(5)] == [True] * 5
 

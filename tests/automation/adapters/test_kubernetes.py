@@ -252,9 +252,7 @@ def test_watch_also_reports_functions_without_subscriptions(cluster):
     assert next(subscriptions.watch(version, 240)) == (FunctionId("acme", "silent"), Subscription())
 
 
-@pytest.mark.parametrize("defaults", ["v0.4", "v0.5"])
-def test_stopped_function_stays_subscribed_and_a_deleted_one_does_not(defaults, cluster):
-    cluster.settings = replace(cluster.settings, defaults=defaults)
+def test_stopped_function_stays_subscribed_and_a_deleted_one_does_not(cluster):
     on = '[{"type": "order.created"}]'
     for name in ("stopped", "deleted"):
         cluster.put("Service", name, labels_for(name) | {ON: "events"}, {ON: on})

@@ -16,6 +16,7 @@ from automation.functions.inputs import CodeRequest
 from components.manifests.function import METRICS_PATH
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
+from components.settings.tenants import TenantSettings
 from tests.automation import factories
 from tests.automation.conftest import CODE, WRAPPERS
 from tests.automation.environments import settings
@@ -34,14 +35,14 @@ def prepare_build(files, **build):
     """Return the build of an event, with these objects in the bucket."""
     store = MemoryStore()
     store.objects = {("code", key): data for key, data in files.items()}
-    preparation = prepare(CodeRequest(event=factories.start()), store, environment(**build), WRAPPERS)
+    preparation = prepare(
+        CodeRequest(event=factories.start(may_read_shared=True)), store, environment(**build), WRAPPERS
+    )
     preparation.close()
     return preparation.build
 
 
 @cases(
-    ("", [SHARED, OWN], SHARED),
-    ("shared", [SHARED, OWN], SHARED),
     ("own-first", [SHARED, OWN], OWN),
     ("own-first", [SHARED], SHARED),
     ("own", [SHARED, OWN], OWN),
@@ -61,9 +62,10 @@ def test_source_location_follows_setting(place, folders, chosen):
 )
 def test_isolated_tenants_may_use_only_own_code(bucket, key, is_own):
     event = factories.start(source_bucket=bucket, source_prefix=key)
-    assert source_locations(event, environment(source_place="shared"))[0].key == key
+    trusting = settings(source_bucket="code", tenants=TenantSettings(isolation=False))
+    assert source_locations(event, trusting)[0].key == key
     with expect_error("" if is_own else f"allowed: {OWN}"):
-        assert source_locations(event, environment(source_place="own"))[0].key == key
+        assert source_locations(event, environment())[0].key == key
 
 
 @cases(
@@ -87,7 +89,7 @@ def test_project_version_overrides_base_image(image, version, runtime):
 )
 def test_local_platform_says_once_that_a_cluster_uses_another_version(name, version, notes):
     store, build = MemoryStore(), BuildSettings(python_image="python:3.11-slim")
-    store.objects = {("code", f"{SHARED}parser.py"): CODE, ("code", f"{SHARED}.python-version"): version}
+    store.objects = {("code", f"{OWN}parser.py"): CODE, ("code", f"{OWN}.python-version"): version}
     platform = settings(environment=name, source_bucket="code", context_bucket="contexts", build=build)
     deployed = factories.with_spec(factories.running().deployment, runtime="", default_runtime="python3.11")
     for base, expected in ((None, notes), (deployed, [])):

@@ -13,23 +13,22 @@ SERVICE_IMAGE = "registry.test/team/builder:1"
 
 
 @pytest.mark.parametrize(
-    ("defaults", "tenant", "repository", "is_allowed"),
+    ("tenant", "repository", "is_allowed"),
     [
-        ("v0.4", "team", "team/api", True),
-        ("v0.4", "backend", "backend", False),
-        ("v0.4", "team", "team/builder", False),
-        ("v0.4", "team", "team/knative-lambdas-stg", False),
-        ("", "knative-lambdas-stg", "knative-lambdas-stg", False),
-        ("", "knative-lambda-base-stg", "knative-lambda-base-stg/python", False),
-        ("", "knative-lambda-tenants-prd", "knative-lambda-tenants-prd/team/api", False),
-        ("v0.5", "team", "team/api", False),
-        ("v0.5", "team", "knative-lambda-tenants-prd/team/api", True),
-        ("v0.5", "team", "knative-lambda-tenants-stg/team/api", False),
-        ("v0.5", "tea", "knative-lambda-tenants-prd/team/api", False),
+        ("backend", "backend", False),
+        ("team", "team/builder", False),
+        ("team", "team/knative-lambdas-stg", False),
+        ("knative-lambdas-stg", "knative-lambdas-stg", False),
+        ("knative-lambda-base-stg", "knative-lambda-base-stg/python", False),
+        ("knative-lambda-tenants-prd", "knative-lambda-tenants-prd/team/api", False),
+        ("team", "team/api", False),
+        ("team", "knative-lambda-tenants-prd/team/api", True),
+        ("team", "knative-lambda-tenants-stg/team/api", False),
+        ("tea", "knative-lambda-tenants-prd/team/api", False),
     ],
 )
-async def test_same_rule_for_base_images_and_deployments(tmp_path, defaults, tenant, repository, is_allowed):
-    environment = settings(defaults=defaults, environment="prd", monitor_image=SERVICE_IMAGE)
+async def test_same_rule_for_base_images_and_deployments(tmp_path, tenant, repository, is_allowed):
+    environment = settings(environment="prd", monitor_image=SERVICE_IMAGE)
     isolation = replace(ISOLATION, private_bases=tenant_images.list_private_bases(tenant, environment))
     rules = proxy_rules(replace(BUILD, isolation=isolation, monitor_image=SERVICE_IMAGE))
     (registries := Registries()).add(f"registry.test/{repository}", "1", b"private")

@@ -30,7 +30,6 @@ CONFIG = DispatcherConfig(
     queue="events",
     routes=replace(ROUTES, service_types=frozenset({SUCCESS})),
     reply_exchange="replies",
-    defaults="v0.5",
 )
 OUTCOME = {"type": SUCCESS, "thirdpartyid": "acme"}
 

@@ -67,7 +67,7 @@ def build_long_letter(number, name):
 
 async def count(queue):
     store = Mock(depth=AsyncMock(return_value=1), poison_depth=AsyncMock(return_value=1))
-    shares = DeadLetterShares("v0.5")
+    shares = DeadLetterShares()
     report = await counts.DeadLetterCounts(store, queue, POLICY, shares, 50_000).read()
     return report, shares.usage[WAITING]
 

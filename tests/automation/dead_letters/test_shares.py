@@ -29,9 +29,9 @@ def build_letter(tenant="acme", status=422, response=b"", **attributes):
     return describe(to_stored_message(event, retries=5, most_replays=3, now=NOW), most_replays=3)
 
 
-def announce(lengths, defaults="v0.5", age_seconds=0):
+def announce(lengths, age_seconds=0):
     """Return a consumer's shares after the dead-letter service has counted."""
-    service, consumer = DeadLetterShares(defaults), DeadLetterShares(defaults)
+    service, consumer = DeadLetterShares(), DeadLetterShares()
     usage = {
         DeadLetterQueue.WAITING: QueueUsage(lengths=Counter(lengths)),
         DeadLetterQueue.POISON: QueueUsage(),
@@ -58,7 +58,6 @@ def test_only_a_tenant_above_its_share_loses_events(lengths, fields, is_discarde
     letter = build_letter(**fields)
 
     assert announce(lengths).should_discard(letter) == is_discarded
-    assert not announce(lengths, "v0.4").should_discard(letter)
     assert not announce(lengths, age_seconds=1000).should_discard(letter)
 
 

@@ -1,4 +1,4 @@
-"""With `defaults: v0.5`, a build's callback says whether the function has become ready."""
+"""A build's callback says whether the function has become ready."""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.virtual_clock
 
 @pytest.fixture
 def world(make_world):
-    return make_world(EmittingWorld, kinds=frozenset({Kind.CALLBACKS}), defaults="v0.5")
+    return make_world(EmittingWorld, kinds=frozenset({Kind.CALLBACKS}))
 
 
 def read_errors(world):

@@ -1,15 +1,11 @@
-"""What a file defines selects the handler, and neither an older stack nor a running function is surprised."""
+"""What a file defines selects the handler, and a running function keeps its own."""
 
 import json
 
-import pytest
-
 from automation.source.entry_points import UnknownLanguage
 from automation.source.handler_selection import select
-from kn_lambda.dev.builds import prepare_command
 from tests.automation.source.projects import JS, PY, code
 from tests.automation.tables import cases, expect_error
-from tests.kn_lambda.cli_helpers import write_files
 
 PARSE, PARSE_JS = "def parse(logs): ...\n", "exports.parse = (logs) => logs;\n"
 LAMBDA = "def lambda_handler(event, context): return parse(event)\n"
@@ -32,50 +28,45 @@ def selected(files, **options):
 
 
 @cases(
-    helper=(HELPER | {"handler.py": IMPORT + PY}, "handler.py", "parser.py"),
-    any_name=(HELPER | {"app.py": PY}, "app.py", "parser.py"),
-    source_folder=(HELPER | {"src/app.py": PY}, "src/app.py", "parser.py"),
-    subfolder=(HELPER | {"app/handler.py": IMPORT + PY}, "app/handler.py", "parser.py"),
+    helper=(HELPER | {"handler.py": IMPORT + PY}, "handler.py"),
+    any_name=(HELPER | {"app.py": PY}, "app.py"),
+    source_folder=(HELPER | {"src/app.py": PY}, "src/app.py"),
+    subfolder=(HELPER | {"app/handler.py": IMPORT + PY}, "app/handler.py"),
     script_in_subfolder=(
         HELPER_JS | {"lib/index.js": f"require('../parser');{JS}"},
         "lib/index.js",
-        "parser.js",
     ),
-    other_language=(HELPER | {"index.js": JS}, "index.js", "parser.py"),
-    go=(HELPER | {"a.go": "package a\nfunc Handler(event any) {}"}, "a.go", "parser.py"),
-    byte_order_mark=(HELPER | {"handler.py": f"\ufeff{PY}"}, "handler.py", "parser.py"),
-    utf_16=(HELPER | {"handler.py": PY.encode("utf-16")}, "handler.py", "parser.py"),
-    syntax_error=(HELPER | {"handler.py": "def handler(event)\n  pass"}, "handler.py", "parser.py"),
-    script_syntax_error=(HELPER_JS | {"app.mjs": "export const handler = (e => {"}, "app.mjs", "parser.js"),
-    imported_fallback=(HELPER | {"app.py": IMPORT + LAMBDA}, "app.py lambda_handler", "parser.py"),
-    own_fallback=({"app.py": f"def main(): ...\n{LAMBDA}"}, "app.py lambda_handler", "app.py"),
+    other_language=(HELPER | {"index.js": JS}, "index.js"),
+    go=(HELPER | {"a.go": "package a\nfunc Handler(event any) {}"}, "a.go"),
+    byte_order_mark=(HELPER | {"handler.py": f"\ufeff{PY}"}, "handler.py"),
+    utf_16=(HELPER | {"handler.py": PY.encode("utf-16")}, "handler.py"),
+    syntax_error=(HELPER | {"handler.py": "def handler(event)\n  pass"}, "handler.py"),
+    script_syntax_error=(HELPER_JS | {"app.mjs": "export const handler = (e => {"}, "app.mjs"),
+    imported_fallback=(HELPER | {"app.py": IMPORT + LAMBDA}, "app.py lambda_handler"),
+    own_fallback=({"app.py": f"def main(): ...\n{LAMBDA}"}, "app.py lambda_handler"),
     two_fallbacks=(
         HELPER | {"main.py": f"{IMPORT}def handle(block): parse(block)"},
         "main.py handle",
-        "parser.py",
     ),
-    main=(HELPER_JS | package("lib/a.js") | {"lib/a.js": JS}, "lib/a.js", "parser.js"),
+    main=(HELPER_JS | package("lib/a.js") | {"lib/a.js": JS}, "lib/a.js"),
     default_export=(
         HELPER_JS
         | {"index.js": "const p = require('./parser');\nmodule.exports = (block) => p.parse(block)"},
         "index.js",
-        "parser.js",
     ),
     library=(
         LIBRARY | package("dist/cjs/index.js", "rollup") | {"handler.ts": HANDLER_TS},
         "handler.ts",
-        "dist/cjs/index.js",
     ),
     bundled_library=(
         LIBRARY | package("dist/lib.js", "rollup") | {"handler.ts": HANDLER_TS},
         "handler.ts",
-        "dist/lib.js",
     ),
-    default_main=(SOURCE | package("index.js", "rollup -c"), "src/index.ts", "index.js"),
-    dockerfile=({"lambda_function.py": LAMBDA, "Dockerfile": ""}, "lambda_function.py", "Dockerfile"),
+    default_main=(SOURCE | package("index.js", "rollup -c"), "src/index.ts"),
+    dockerfile=({"lambda_function.py": LAMBDA, "Dockerfile": ""}, "lambda_function.py"),
 )
-def test_definition_overrules_name_only_with_new_defaults(files, by_definition, by_name):
-    assert (selected(files), selected(files, by_definition=False)) == (by_definition, by_name)
+def test_definition_overrules_name(files, entry):
+    assert selected(files) == entry
 
 
 @cases(
@@ -98,8 +89,8 @@ def test_definition_overrules_name_only_with_new_defaults(files, by_definition, 
     configuration_and_build=(SOURCE | CONFIGURATION | package("dist/index.js", "rollup -c"), "dist/index.js"),
     no_conventional_name=({"blocks.py": PARSE, "abi.py": ""}, "blocks.py"),
 )
-def test_all_stacks_agree(files, entry):
-    assert (selected(files), selected(files, by_definition=False)) == (entry, entry)
+def test_misleading_files_are_not_selected(files, entry):
+    assert selected(files) == entry
 
 
 TRANSFER, TRANSFER_JS = {"transfer.py": PY}, {"transfer.js": "exports.handler = (event) => event.amount;"}
@@ -188,14 +179,6 @@ def test_helper_does_not_stand_in_for_an_unusable_handler(path, text):
     files, problem = code(HELPER | {path: text}), f"no handler was found in {path};"
     with expect_error(f"{problem} … to parser.parse", UnknownLanguage):
         select(files)
-    assert problem in select(files, by_definition=False).notes[-1]
-
-
-def test_dev_warns_if_an_older_stack_runs_another_handler(tmp_path):
-    folder, messages = write_files(tmp_path / "code", HELPER | {"handler.py": PY}), []
-    (tmp_path / "work").mkdir()
-    assert prepare_command(folder, tmp_path / "work", "", messages.append, {})[1] == "handler.handler"
-    assert "warning: a stack without `defaults: v0.5` runs parser.py" in messages[1]
 
 
 @cases("handler", "process")
@@ -204,40 +187,34 @@ def test_function_name_selects_the_file_that_defines_it(name):
 
 
 @cases(
-    (HELPER | {"handler.py": IMPORT + PY}, "parser.handler", "parser.py", "parser.py"),
-    (HELPER | {"handler.py": PY}, "handler.handler", "handler.py", "handler.py"),
-    ({"parser.py": PY, "handler.py": PY}, "handler.handler", "handler.py", "parser.py"),
-    ({"parser.py": "A = 1", "handler.py": PY}, "parser.handler", "handler.py", "handler.py"),
-    ({"a.py": PY, "b.py": f"import a\n{PY}"}, "a.handler", "a.py", "a.py"),
-    ({"app.py": PARSE + LAMBDA}, "app.handler", "app.py", "app.py"),
-    ({"app.py": LAMBDA, "Dockerfile": ""}, "Dockerfile", "Dockerfile", "Dockerfile"),
-    (package("b.js") | {"a.js": JS, "b.js": JS}, "a.handler", "b.js", "b.js"),
-    (package("b.js") | {"a.js": JS, "b.js": PARSE_JS}, "a.handler", "a.js", "b.js"),
-    (SOURCE | package("index.js", "make"), "index.handler", "index.js", "index.js"),
+    (HELPER | {"handler.py": IMPORT + PY}, "parser.handler", "parser.py"),
+    (HELPER | {"handler.py": PY}, "handler.handler", "handler.py"),
+    ({"parser.py": PY, "handler.py": PY}, "handler.handler", "handler.py"),
+    ({"parser.py": "A = 1", "handler.py": PY}, "parser.handler", "handler.py"),
+    ({"a.py": PY, "b.py": f"import a\n{PY}"}, "a.handler", "a.py"),
+    ({"app.py": PARSE + LAMBDA}, "app.handler", "app.py"),
+    ({"app.py": LAMBDA, "Dockerfile": ""}, "Dockerfile", "Dockerfile"),
+    (package("b.js") | {"a.js": JS, "b.js": JS}, "a.handler", "b.js"),
+    (package("b.js") | {"a.js": JS, "b.js": PARSE_JS}, "a.handler", "a.js"),
+    (SOURCE | package("index.js", "make"), "index.handler", "index.js"),
 )
-def test_existing_function_keeps_its_entry(files, running, with_defaults, without):
-    assert selected(files, running=running) == with_defaults
-    assert selected(files, running=running, by_definition=False) == without
+def test_existing_function_keeps_its_entry(files, running, entry):
+    assert selected(files, running=running) == entry
 
 
-@pytest.mark.parametrize(
-    ("defaults", "chosen", "other"),
-    [("", "parser.parse", "handler.handler"), ("v0.5", "handler.handler", "parser.parse")],
-)
-async def test_reply_names_the_candidates_even_without_a_build(make_world, defaults, chosen, other):
-    world = make_world(defaults=defaults)
+async def test_reply_names_the_candidates_even_without_a_build(world):
     world.put(PARSE.encode())
     world.put(PY.encode(), "handler.py")
     first = world.start()
     world.complete(first)
     for reply in (first, world.start()):
         (note,) = reply.fields["notes"]
-        assert f"the entry point is {chosen}" in note
-        assert f"other candidates: {other}" in note
+        assert "the entry point is handler.handler" in note
+        assert "other candidates: parser.parse" in note
 
 
 async def test_function_follows_its_handler_to_another_file(make_world):
-    world = make_world(defaults="v0.5")
+    world = make_world()
     world.roll_out()
     world.put(PARSE.encode())
     world.put((IMPORT + LAMBDA).encode(), "app.py")
@@ -246,7 +223,7 @@ async def test_function_follows_its_handler_to_another_file(make_world):
 
 
 async def test_handler_in_a_subfolder_is_deployed_and_kept(make_world):
-    world = make_world(defaults="v0.5")
+    world = make_world()
     world.put(PARSE.encode())
     for source in (IMPORT + PY, PY):
         world.put(source.encode(), "app/handler.py")
@@ -254,15 +231,14 @@ async def test_handler_in_a_subfolder_is_deployed_and_kept(make_world):
         assert world.recorded.deployment.handler == "app.handler.handler"
 
 
-@pytest.mark.parametrize("by_definition", [True, False])
 @cases(
     fallback=(HELPER_JS, "dist/index.js", JS),
     handler=({"parser.js": JS}, "dist/index.js", JS),
     bundle=(HELPER_JS, "dist/index.js", JS + " " * 2**20),
     python=(HELPER, "app/handler.py", PY),
 )
-def test_note_names_an_unselected_handler_in_a_subfolder(files, path, text, by_definition):
-    selection = select(code(files | {path: text}), by_definition=by_definition)
+def test_note_names_an_unselected_handler_in_a_subfolder(files, path, text):
+    selection = select(code(files | {path: text}))
     assert selection.handler.entry in files
     assert selection.notes[0].count(f".handler in {path}") == 1
 
