@@ -23,7 +23,7 @@ from local.event_recorder import EventRecorder, RecordedEvent
 from local.processes import ROOT
 from local.progress import Phase, Timeline
 
-LEGACY_TYPE_PREFIX = "network.notifi.lambda."
+NOTIFI_TYPE_PREFIX = "network.notifi.lambda."
 TYPE_PREFIX = "io.knative.lambda."
 
 # Timeouts in seconds, generous because a first build downloads packages.
@@ -165,7 +165,7 @@ class Deployment:
 
     async def _wait_for_image(self, job_name: str) -> str:
         """Return the digest of a build's image. The build's event marks its end, unlike its polled log."""
-        types = (LEGACY_TYPE_PREFIX + "build.complete", LEGACY_TYPE_PREFIX + "build.failed")
+        types = (NOTIFI_TYPE_PREFIX + "build.complete", NOTIFI_TYPE_PREFIX + "build.failed")
         event = await self._recorder.wait_for(
             lambda event: event.type in types and event.data.get("job_name") == job_name
         )
@@ -209,7 +209,7 @@ class Deployment:
             notes.append(reply.data["status"])
 
     async def _send(self, suffix: str, data: dict[str, Any]) -> str:
-        return await self._client.send(LEGACY_TYPE_PREFIX + suffix, data={**data, **self._ids}, **self._ids)
+        return await self._client.send(NOTIFI_TYPE_PREFIX + suffix, data={**data, **self._ids}, **self._ids)
 
     async def _wait_for_outcome(
         self, event_id: str, matches: Callable[[RecordedEvent], bool]

@@ -12,12 +12,12 @@ from automation.consumer.routes import FUNCTION
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_event import HttpEvent
-from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX
+from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.invocations.routing_decisions import origin_of
 from components import stages
 from components.manifests.function import START_EVENT
 
-_INVOCATION_PREFIXES: Final = (START_EVENT, f"{LEGACY_TYPE_PREFIX}job.start", f"{TYPE_PREFIX}invoke.")
+_INVOCATION_PREFIXES: Final = (START_EVENT, f"{NOTIFI_TYPE_PREFIX}job.start", f"{TYPE_PREFIX}invoke.")
 
 
 class Ingress:
@@ -69,7 +69,7 @@ class Ingress:
             return
         if event_type.startswith(_INVOCATION_PREFIXES):
             tenant = tenant_of(attributes)
-        elif event_type.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)):
+        elif event_type.startswith((NOTIFI_TYPE_PREFIX, TYPE_PREFIX)):
             return
         else:  # A source that looks like a tenant's may be shared.
             tenant = attributes.get(TENANT_ATTRIBUTE, "")

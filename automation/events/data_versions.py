@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from automation.events.field_readers import Fields, format_value, spellings
-from automation.events.types import FIRST_VERSION, LEGACY_TYPE_PREFIX, TYPES, UNVERSIONED, EventType
+from automation.events.types import FIRST_VERSION, NOTIFI_TYPE_PREFIX, TYPES, UNVERSIONED, EventType
 
-BUILD_START: Final = LEGACY_TYPE_PREFIX + "build.start"
+BUILD_START: Final = NOTIFI_TYPE_PREFIX + "build.start"
 SECOND_VERSION: Final = "v2.0"
 
 _SCHEMA_PATH: Final = "/schemas/"
@@ -23,7 +23,7 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     `dataschema` of the event that it delivers, so it is not checked.
     """
     kind = TYPES[event_type]
-    if dataschema is None or event_type == LEGACY_TYPE_PREFIX + "parser.start":
+    if dataschema is None or event_type == NOTIFI_TYPE_PREFIX + "parser.start":
         return kind.versions[0]
     prefix, _, version = str(dataschema).rstrip("/").rpartition("/")
     described = prefix.rpartition(_SCHEMA_PATH)[2] if _SCHEMA_PATH in prefix else ""

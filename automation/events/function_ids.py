@@ -1,8 +1,8 @@
 """Finds the function that an event is about, in its data or in its source and subject.
 
-The legacy types have `third_party_id` and `parser_id` in their data. The newer types call them `namespace`
+The Notifi types have `third_party_id` and `parser_id` in their data. The newer types call them `namespace`
 and `name`, and often have them only in subject or source. The data takes precedence, because senders of the
-legacy types put only the parser ID into `subject`. An invalid ID is rejected rather than sanitized, because
+Notifi types put only the parser ID into `subject`. An invalid ID is rejected rather than sanitized, because
 two functions could otherwise collide.
 """
 
@@ -13,13 +13,13 @@ from typing import Any, Final
 from automation.events.field_readers import Fields
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import Syntax
-from automation.events.types import LEGACY_TYPE_PREFIX
+from automation.events.types import NOTIFI_TYPE_PREFIX
 from components import naming, stages
 
 _NEWER_SOURCE: Final = re.compile(r"io\.knative\.lambda/[^/]+/([^/]+)/([^/]+)")
 _PARSER_SOURCE: Final = re.compile(r"network\.notifi\.parsers\.([^.]+)\.(.+)")
-_LEGACY_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
-_START_EVENT: Final = f"{LEGACY_TYPE_PREFIX}parser.start"
+_NOTIFI_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
+_START_EVENT: Final = f"{NOTIFI_TYPE_PREFIX}parser.start"
 
 TENANT_ATTRIBUTE: Final = "thirdpartyid"
 """Extension attribute that names an event's tenant if its source does not."""
@@ -65,7 +65,7 @@ _PARSER: Final = Syntax(
 
 
 def from_ids(meta: EventMeta, fields: Fields) -> FunctionId:
-    """Read the two ids that the legacy types require in their data."""
+    """Read the two ids that the Notifi types require in their data."""
     return FunctionId(
         third_party_id=fields.required("third_party_id", "organization_id", syntax=TENANT_ID),
         parser_id=fields.required("parser_id", syntax=NAME),
@@ -114,7 +114,7 @@ def tenant_of(attributes: Mapping[str, Any]) -> str:
     # A start event's source ends with the whole ID, so that of `parsers.shop.x` does not belong to `shop`.
     if attributes.get("type") != _START_EVENT:
         match = match or _PARSER_SOURCE.fullmatch(source)
-    match = match or _LEGACY_SOURCE.fullmatch(source)
+    match = match or _NOTIFI_SOURCE.fullmatch(source)
     return match[1] if match else ""
 
 
@@ -127,5 +127,5 @@ def from_envelope(meta: EventMeta) -> tuple[str | None, str | None]:
     pair = _NEWER_SOURCE.fullmatch(meta.source) or _PARSER_SOURCE.fullmatch(meta.source)
     if pair:
         return pair[1], pair[2]
-    legacy = _LEGACY_SOURCE.fullmatch(meta.source)
-    return legacy and legacy[1], subject
+    notifi = _NOTIFI_SOURCE.fullmatch(meta.source)
+    return notifi and notifi[1], subject

@@ -1,7 +1,7 @@
 """Typed events, from which the decision core derives its decisions.
 
 `automation.events.parser.parse` turns a CloudEvent's attributes and data into one of the classes below, or
-raises InvalidEvent with every problem. It accepts legacy and newer type names, and fields in snake_case or
+raises InvalidEvent with every problem. It accepts Notifi and newer type names, and fields in snake_case or
 camelCase.
 """
 

@@ -1,7 +1,7 @@
 """Parses any event: its attributes, and then its data by the rule for its type.
 
 Pure, standard library only. The control plane calls `parse` with a CloudEvent's attributes and its decoded
-JSON. Legacy and newer type names produce the same events. Any other type is rejected, never ignored, because
+JSON. Notifi and newer type names produce the same events. Any other type is rejected, never ignored, because
 a sender that gets a 2xx expects the platform to act.
 """
 
@@ -39,12 +39,12 @@ from automation.events.model import (
     FunctionDeploy,
 )
 from automation.events.response_events import _notice_rule
-from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
+from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 
 _NOTICES: Final[Mapping[str, Rule]] = {
-    LEGACY_TYPE_PREFIX + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
-    LEGACY_TYPE_PREFIX + "parser.start": _notice_rule("parser.start"),
-    LEGACY_TYPE_PREFIX + "parser.complete": _notice_rule("parser.complete"),
+    NOTIFI_TYPE_PREFIX + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
+    NOTIFI_TYPE_PREFIX + "parser.start": _notice_rule("parser.start"),
+    NOTIFI_TYPE_PREFIX + "parser.complete": _notice_rule("parser.complete"),
     TYPE_PREFIX + "response.success": _notice_rule("parser.complete", succeeded=True),
     TYPE_PREFIX + "response.error": _notice_rule("parser.failed", succeeded=False),
     TYPE_PREFIX + "response.timeout": _notice_rule("parser.failed", succeeded=False),
@@ -130,7 +130,7 @@ def parse_custom_event(
 def is_custom_type(event_type: Any) -> bool:
     """Return whether a type is outside the platform's types and prefixes."""
     return isinstance(event_type, str) and not (
-        event_type.startswith((LEGACY_TYPE_PREFIX, TYPE_PREFIX)) or event_type in TYPES
+        event_type.startswith((NOTIFI_TYPE_PREFIX, TYPE_PREFIX)) or event_type in TYPES
     )
 
 
@@ -165,10 +165,10 @@ def _parse_dry_run(fields: Fields) -> bool:
 
 
 _RULES: Final[Mapping[str, Rule]] = {
-    LEGACY_TYPE_PREFIX + "build.start": Rule(from_ids, versioned_build_start),
-    LEGACY_TYPE_PREFIX + "build.complete": Rule(from_ids, successful_build),
-    LEGACY_TYPE_PREFIX + "build.failed": Rule(from_ids, build_failed),
-    LEGACY_TYPE_PREFIX + "service.delete": Rule(from_ids, function_commands.service_delete),
+    NOTIFI_TYPE_PREFIX + "build.start": Rule(from_ids, versioned_build_start),
+    NOTIFI_TYPE_PREFIX + "build.complete": Rule(from_ids, successful_build),
+    NOTIFI_TYPE_PREFIX + "build.failed": Rule(from_ids, build_failed),
+    NOTIFI_TYPE_PREFIX + "service.delete": Rule(from_ids, function_commands.service_delete),
     TYPE_PREFIX + "command.function.deploy": Rule(function_commands.identify, function_commands.deploy),
     TYPE_PREFIX + "command.service.create": Rule(function_commands.identify, function_commands.deploy),
     TYPE_PREFIX + "command.service.update": Rule(function_commands.identify, function_commands.update),
@@ -194,7 +194,7 @@ NOTICE_TYPES: Final = frozenset(_NOTICES)
 MUTATING_TYPES: Final = (
     frozenset(ACCEPTED_TYPES)
     - frozenset(INVOCATION_RULES)
-    - (NOTICE_TYPES - {LEGACY_TYPE_PREFIX + "job.start"})
+    - (NOTICE_TYPES - {NOTIFI_TYPE_PREFIX + "job.start"})
 )
 """Types that may change a function or its resources. The others invoke functions or report on them."""
 

@@ -11,7 +11,7 @@ from enum import Enum
 from types import MappingProxyType
 from typing import Final
 
-LEGACY_TYPE_PREFIX: Final = "network.notifi.lambda."
+NOTIFI_TYPE_PREFIX: Final = "network.notifi.lambda."
 TYPE_PREFIX: Final = "io.knative.lambda."
 
 PING: Final = "dev.knative.sources.ping"
@@ -53,10 +53,10 @@ def _event_types(direction: Direction, prefix: str, *names: str) -> list[EventTy
 
 
 _ALL: Final = (
-    EventType(LEGACY_TYPE_PREFIX + "build.start", Direction.IN, (UNVERSIONED, FIRST_VERSION, "v2.0")),
-    *_event_types(Direction.BOTH, LEGACY_TYPE_PREFIX, "build.complete", "build.failed"),
+    EventType(NOTIFI_TYPE_PREFIX + "build.start", Direction.IN, (UNVERSIONED, FIRST_VERSION, "v2.0")),
+    *_event_types(Direction.BOTH, NOTIFI_TYPE_PREFIX, "build.complete", "build.failed"),
     *_event_types(
-        Direction.IN, LEGACY_TYPE_PREFIX, "job.start", "parser.start", "parser.complete", "service.delete"
+        Direction.IN, NOTIFI_TYPE_PREFIX, "job.start", "parser.start", "parser.complete", "service.delete"
     ),
     *_event_types(Direction.IN, TYPE_PREFIX + "command.function.", "deploy", "promote", "rollback"),
     *_event_types(Direction.IN, TYPE_PREFIX + "command.service.", "create", "update", "delete"),

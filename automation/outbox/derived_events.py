@@ -18,7 +18,7 @@ from typing import Any
 from automation.events.json_text import JsonText
 from automation.events.model import BuildComplete, BuildFailed
 from automation.events.outbox_events import PREFIX, Kind, OutboxEvent, derive_event_id
-from automation.events.types import LEGACY_TYPE_PREFIX
+from automation.events.types import NOTIFI_TYPE_PREFIX
 from automation.functions.spec import Spec
 from automation.functions.state import Deployment, FunctionState, Phase
 from automation.outbox import cdevents, lifecycle_data
@@ -198,7 +198,7 @@ def _audit_events(change: StateChange) -> Iterator[EventData]:
     assert handled is not None
     data = {
         **identity_fields(state),
-        "action": event.meta.type.removeprefix(LEGACY_TYPE_PREFIX).removeprefix(f"{PREFIX}command."),
+        "action": event.meta.type.removeprefix(NOTIFI_TYPE_PREFIX).removeprefix(f"{PREFIX}command."),
         "resource": "function",
         "resourceName": str(state.function),
         "user": event.meta.user,

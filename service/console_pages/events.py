@@ -17,7 +17,7 @@ from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
-from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
+from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.invocations.event_routes import parse_event_types
 from automation.runs.record import run_id
@@ -61,8 +61,8 @@ _GROUPS: Final[Mapping[str, Sequence[str]]] = {
     "Functions": _FUNCTIONS,
     "Invocations": _INVOCATIONS,
     "Builds": _BUILDS,
-    "Sent by platform components": [name for name in _OTHER_TYPES if not name.startswith(LEGACY_TYPE_PREFIX)],
-    "Legacy event types": [name for name in _OTHER_TYPES if name.startswith(LEGACY_TYPE_PREFIX)],
+    "Sent by platform components": [name for name in _OTHER_TYPES if not name.startswith(NOTIFI_TYPE_PREFIX)],
+    "Notifi event types": [name for name in _OTHER_TYPES if name.startswith(NOTIFI_TYPE_PREFIX)],
 }
 """All accepted event types."""
 

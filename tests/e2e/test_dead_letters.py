@@ -4,7 +4,7 @@ import uuid
 
 import pytest
 
-from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -44,7 +44,7 @@ async def test_lists_and_replays_dead_letters(function, http, session):
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": event,
-        "Ce-Type": f"{LEGACY_TYPE_PREFIX}parser.start",
+        "Ce-Type": f"{NOTIFI_TYPE_PREFIX}parser.start",
         "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Subject": function.id,
     }

@@ -15,7 +15,7 @@ from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
 from local.client import JOBS, SERVICES, selector
-from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.progress import Phase
 from tests.e2e.conftest import new_function, objects
@@ -31,7 +31,7 @@ async def post(http, session, suffix: str, parser_id: str, *, event_id: str | No
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": event_id or str(uuid.uuid4()),
-        "Ce-Type": LEGACY_TYPE_PREFIX + suffix,
+        "Ce-Type": NOTIFI_TYPE_PREFIX + suffix,
         "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Subject": parser_id,
     }
@@ -107,7 +107,7 @@ async def test_recovers_from_kill_between_and_during_updates(tmp_path, client, r
 
     async def start(parser):
         ids = {"third_party_id": TENANT, "parser_id": parser.id}
-        return await client.send(LEGACY_TYPE_PREFIX + "build.start", data=ids, **ids)
+        return await client.send(NOTIFI_TYPE_PREFIX + "build.start", data=ids, **ids)
 
     async def begun():
         traces = (*(state / "locks").rglob("*.json"), *(state / "stacks").rglob("*.json"))

@@ -6,7 +6,7 @@ import pytest
 import pytest_asyncio
 
 from local.client import TRIGGERS
-from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.emulator.addresses import BROKER, NAMESPACE
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -39,7 +39,7 @@ async def test_scheduler_gets_callbacks_despite_outage(function, client, schedul
     good, bad = {"do": "parse", "block": 7}, {"do": "fail"}
     for data in ({"contextId": "good", **good}, {"contextId": "bad", **bad}, good):
         await client.send(
-            LEGACY_TYPE_PREFIX + "parser.start", third_party_id=TENANT, parser_id=function.id, data=data
+            NOTIFI_TYPE_PREFIX + "parser.start", third_party_id=TENANT, parser_id=function.id, data=data
         )
     async with asyncio.timeout(60):
         callbacks = [await scheduler.callbacks.get() for _ in range(2)]

@@ -7,7 +7,7 @@ import secrets
 import pytest
 
 from local.client import JOBS, SERVICES
-from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from tests.e2e.conftest import objects
 from tests.service.otlp import values
 from tests.waiting import eventually_async
@@ -28,7 +28,7 @@ async def send(http, session, suffix, parser, traceparent):
     headers = {
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
-        "Ce-Type": LEGACY_TYPE_PREFIX + suffix,
+        "Ce-Type": NOTIFI_TYPE_PREFIX + suffix,
         "Ce-Source": f"network.notifi.{TENANT}",
         "Ce-Time": datetime.datetime.now(datetime.UTC).isoformat(),
         "Ce-Traceparent": traceparent,
@@ -56,7 +56,7 @@ async def invoke_when_ready(client, http, session, parser, traceparent):
         "Host": (await eventually_async(urls))[0].split("://")[1].rstrip("/"),
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
-        "Ce-Type": LEGACY_TYPE_PREFIX + "parser.start",
+        "Ce-Type": NOTIFI_TYPE_PREFIX + "parser.start",
         "Ce-Source": "tests",
         "Ce-Traceparent": traceparent,
     }
@@ -100,7 +100,7 @@ def leaves(*names):
 async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
     trace, sender, caller = secrets.token_hex(16), secrets.token_hex(8), secrets.token_hex(8)
     start, complete = (
-        f"CloudEvents Process {LEGACY_TYPE_PREFIX}build.{end}" for end in ("start", "complete")
+        f"CloudEvents Process {NOTIFI_TYPE_PREFIX}build.{end}" for end in ("start", "complete")
     )
     lifecycle = "CloudEvents Process io.knative.lambda.lifecycle.build.completed"
 

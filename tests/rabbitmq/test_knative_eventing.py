@@ -16,7 +16,7 @@ import pytest_asyncio
 from components.manifests.dead_letters import rejected_events_trigger
 from components.manifests.trigger import sink, trigger
 from local.client import SERVICES, TRIGGERS, Client, selector
-from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.processes import Session
 from tests.node import relay
 from tests.rabbitmq.conftest import ARGS
@@ -38,7 +38,7 @@ def handler(event, context):
     return {"specversion": "1.0", "type": "invoice.made", "data": told}
 """
 UPDATE = "io.knative.lambda.command.service.update"
-START = f"{LEGACY_TYPE_PREFIX}build.start"
+START = f"{NOTIFI_TYPE_PREFIX}build.start"
 RESPONSE_TYPE = "io.knative.lambda.response.success"
 DEAD_LETTERS_PATH = "/api/dlq/letters"
 BROKERS = TRIGGERS.replace("triggers", "brokers")
@@ -116,7 +116,7 @@ async def send(broker, kind, **headers):
     required = {
         "Ce-Specversion": "1.0",
         "Ce-Id": f"é-{secrets.token_hex(8)}",
-        "Ce-Type": LEGACY_TYPE_PREFIX + kind,
+        "Ce-Type": NOTIFI_TYPE_PREFIX + kind,
     }
     origin = {"Ce-Source": f"network.notifi.{TENANT}", "Ce-Subject": PARSER}
     data = {"third_party_id": TENANT, "parser_id": PARSER}
@@ -233,7 +233,7 @@ def post(url, headers, body):
 def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function, start, rabbit, vhost):
     letters = start()
     quick = {"retry": 1, "backoffPolicy": "exponential", "backoffDelay": "PT0.1S", "timeout": "PT30S"}
-    kind, body = f"{LEGACY_TYPE_PREFIX}parser.start", b'{ "do": "validation" }'
+    kind, body = f"{NOTIFI_TYPE_PREFIX}parser.start", b'{ "do": "validation" }'
     broker.deliver(quick, str(letters.client.base_url))
     broker.subscribe(trigger_for_type("function", kind), f"http://127.0.0.1:{function.port}")
     broker.subscribe(rejected_events_trigger("b", "n"), str(letters.client.base_url))

@@ -10,7 +10,7 @@ from automation.events.field_readers import MAX_PROBLEMS, validation_error
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, metric_label
 from automation.events.scan_policy import Scan
-from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES
+from automation.events.types import NOTIFI_TYPE_PREFIX, PING, TYPE_PREFIX, TYPES
 from automation.functions.pod_events import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
@@ -20,16 +20,16 @@ from tests.automation.tables import cases, expect_error
 ACME, NAME, CALLED = FunctionId("acme", "greeter"), {"name": "acme/greeter"}, {"functionName": "acme/greeter"}
 COMMAND, NOTICE, JOB = (
     TYPE_PREFIX + "command.build.start",
-    LEGACY_TYPE_PREFIX + "parser.start",
-    LEGACY_TYPE_PREFIX + "job.start",
+    NOTIFI_TYPE_PREFIX + "parser.start",
+    NOTIFI_TYPE_PREFIX + "job.start",
 )
 SPEC = {"source": {"type": "inline", "inline": {"code": "1"}}, "runtime": {"language": "python"}}
 DEPLOY = {"metadata": {"name": "greeter", "namespace": "acme"}, "spec": SPEC}
 EVENTS = {
     START: (IDS, model.BuildStart),
-    LEGACY_TYPE_PREFIX + "build.complete": (DONE, model.BuildComplete),
-    LEGACY_TYPE_PREFIX + "build.failed": ({**IDS, "status": "failed"}, model.BuildFailed),
-    LEGACY_TYPE_PREFIX + "service.delete": (IDS, model.ServiceDelete),
+    NOTIFI_TYPE_PREFIX + "build.complete": (DONE, model.BuildComplete),
+    NOTIFI_TYPE_PREFIX + "build.failed": ({**IDS, "status": "failed"}, model.BuildFailed),
+    NOTIFI_TYPE_PREFIX + "service.delete": (IDS, model.ServiceDelete),
     COMMAND: (NAME, model.BuildStart),
     TYPE_PREFIX + "command.build.retry": (NAME, model.BuildStart),
     TYPE_PREFIX + "command.build.cancel": (NAME, model.BuildCancel),
@@ -49,7 +49,7 @@ EVENTS = {
     PING: ({**CALLED, "payload": 1}, model.Invocation),
     JOB: (IDS, "job.start"),
     NOTICE: ({"contextId": "x", "parameters": {}}, "parser.start"),
-    LEGACY_TYPE_PREFIX + "parser.complete": (None, "parser.complete"),
+    NOTIFI_TYPE_PREFIX + "parser.complete": (None, "parser.complete"),
     TYPE_PREFIX + "response.success": ({"result": {}}, "parser.complete"),
     TYPE_PREFIX + "response.error": ({"error": {}}, "parser.failed"),
     TYPE_PREFIX + "response.timeout": (IDS, "parser.failed"),
@@ -170,7 +170,7 @@ def test_version_conversion_preserves_meaning():
     *((START, IDS, one, [f"{URI} v0 or v1.0 or v2.0"]) for one in ("x/v3.0", "urn:x")),
     (JOB, IDS, f"http://x/schemas/{JOB}/v2.0", [f"does not name a known version; {URI} v1.0"]),
     (
-        LEGACY_TYPE_PREFIX + "service.delete",
+        NOTIFI_TYPE_PREFIX + "service.delete",
         IDS,
         f"http://x/schemas/{JOB}/v1.0",
         ["describes a different event type"],
@@ -183,7 +183,7 @@ def test_validates_data_against_its_version(kind, data, schema, told):
 
 def test_start_event_may_carry_the_schema_of_a_lifecycle_event():
     schema = "io.knative.lambda:/schemas/io.knative.lambda.lifecycle.function.ready/v1.0"
-    assert read(LEGACY_TYPE_PREFIX + "parser.start", IDS, dataschema=schema).function == ACME
+    assert read(NOTIFI_TYPE_PREFIX + "parser.start", IDS, dataschema=schema).function == ACME
 
 
 def test_error_list_is_deduplicated_and_bounded():
@@ -202,9 +202,9 @@ def test_error_list_is_deduplicated_and_bounded():
 
 # The fields of build, rollback, invocation and run events.
 
-FAILED, TIMEOUT = LEGACY_TYPE_PREFIX + "build.failed", TYPE_PREFIX + "lifecycle.build.timeout"
+FAILED, TIMEOUT = NOTIFI_TYPE_PREFIX + "build.failed", TYPE_PREFIX + "lifecycle.build.timeout"
 CANCEL, ROLLBACK = TYPE_PREFIX + "command.build.cancel", TYPE_PREFIX + "command.function.rollback"
-CALL, DELETE = TYPE_PREFIX + "invoke.sync", LEGACY_TYPE_PREFIX + "service.delete"
+CALL, DELETE = TYPE_PREFIX + "invoke.sync", NOTIFI_TYPE_PREFIX + "service.delete"
 NOT_NAMED = ("source_bucket", "source_prefix", "language", "runtime", "build_id", "context_id", "sequence")
 IMAGES = ("functions", "functions:1", "repo/functions:acme-greeter-01234567", "localhost:5001/a-b:x")
 IMAGES += ("localhost/f", "registry.example:443/a/b_c/d__e/f-g:T.ag_1")

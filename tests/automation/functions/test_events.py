@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from automation.events.job_limits import JobLimits
 from automation.events.parser import ACCEPTED_TYPES, parse, parse_custom_event
-from automation.events.types import LEGACY_TYPE_PREFIX, PING, TYPE_PREFIX
+from automation.events.types import NOTIFI_TYPE_PREFIX, PING, TYPE_PREFIX
 from automation.functions import replies
 from automation.functions.commands import RemoveStack
 from automation.functions.inputs import TombstoneExpired
@@ -226,12 +226,12 @@ def test_events_converge_in_any_order(history, data):
 
 RETRY, JOB, DELETE = (
     TYPE_PREFIX + "command.build.retry",
-    LEGACY_TYPE_PREFIX + "job.start",
+    NOTIFI_TYPE_PREFIX + "job.start",
     TYPE_PREFIX + "command.service.delete",
 )
 OPERATORS_SEND = {RETRY, TYPE_PREFIX + "command.build.cancel"}
 OPERATORS_SEND_AGAIN = {
-    *(LEGACY_TYPE_PREFIX + name for name in ("build.failed", "job.start", "parser.start", "parser.complete")),
+    *(NOTIFI_TYPE_PREFIX + name for name in ("build.failed", "job.start", "parser.start", "parser.complete")),
     *(TYPE_PREFIX + f"lifecycle.build.{name}" for name in ("failed", "timeout")),
     *(TYPE_PREFIX + f"invoke.{name}" for name in ("sync", "async", "scheduled", "retry")),
     *(TYPE_PREFIX + f"response.{name}" for name in ("success", "error", "timeout")),

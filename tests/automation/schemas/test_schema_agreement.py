@@ -14,13 +14,13 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
 from automation.events.invocation_events import INVOCATION_RULES as CALLS
 from automation.events.parser import ACCEPTED_TYPES, parse
-from automation.events.types import LEGACY_TYPE_PREFIX, TYPE_PREFIX, TYPES
+from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from tests.automation.tables import cases
 
 NOTICES = {name for name in ACCEPTED_TYPES if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not validated, because an invocation's data may be the payload itself."""
 CREATE, DEPLOY = TYPE_PREFIX + "command.service.create", TYPE_PREFIX + "command.function.deploy"
-JOB = LEGACY_TYPE_PREFIX + "job.start"
+JOB = NOTIFI_TYPE_PREFIX + "job.start"
 READ = [
     (name, one) for name in ACCEPTED_TYPES if name not in {*NOTICES, CREATE} for one in TYPES[name].versions
 ]
