@@ -19,9 +19,7 @@ from automation.adapters import ecr
 from components import naming
 from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.registry_proxy import ProxyRules
-from components.settings.release_defaults import TENANT_QUOTAS
 from components.settings.storage import StorageSettings
-from components.settings.tenants import TenantSettings
 from kn_common.ports import reserve_port
 from kn_common.variables import to_variables
 from local.api_tokens import tokens_file
@@ -139,7 +137,6 @@ async def test_roles_allow_the_storage_requests_of_a_running_platform(evaluator,
         variables = {
             **to_variables(ControlPlaneVariables, backend_url=backend),
             **to_variables(StorageSettings, endpoint=url),
-            **to_variables(TenantSettings, quotas=json.dumps({"*": TENANT_QUOTAS})),
             **{
                 name: os.environ[name]
                 for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_EC2_METADATA_DISABLED")

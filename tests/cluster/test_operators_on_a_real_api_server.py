@@ -155,7 +155,7 @@ def test_waits_for_webhook_and_keeps_knative_that_others_use(project, empty_clus
         return False
 
     monkeypatch.setattr(Retries, "after_error_response", give_up)
-    keys = {"defaults": "v0.5", "operators": "all", "eventingDelivery": "amqp"}
+    keys = {"operators": "all", "eventingDelivery": "amqp"}
     project.configure(**keys)
     assert "retrying create due to on-error hook" in project.run(UP)
 

@@ -37,7 +37,6 @@ echo "Forwarding from 127.0.0.1:$(cat "$HOME/${{1#--context=}}.port") -> 8083"
 exec sleep 1500""",
 }
 INSTALL = f"""pulumi stack init $stack
-pulumi config set defaults v0.5
 pulumi config set awsEksCluster {CLUSTER}
 pulumi config set aws:region {REGION}
 pulumi config set kubernetes:context {CLUSTER}

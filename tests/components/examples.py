@@ -111,10 +111,17 @@ SHARED = [
     {
         **UNWATCHED,
         "mesh": "linkerd",
+        "tenantIsolation": "false",  # A mesh requires it.
         "secretsStore": "vault",
         "secretsStored": "storage,state,registry,rabbitmq",
     },
-    {**ELSEWHERE, "eventingDelivery": "amqp", "mesh": "istio", "tlsIssuer": "company"},
+    {
+        **ELSEWHERE,
+        "eventingDelivery": "amqp",
+        "mesh": "istio",
+        "tenantIsolation": "false",
+        "tlsIssuer": "company",
+    },
     {
         **UNWATCHED,
         "environment": "prd",
@@ -149,6 +156,7 @@ SHARED = [
         "sinkUri": "http://sink.test/$(A)",
         "storageAccessKeyId": "key",
         "storageEndpoint": "https://r2.test",
+        "storageExpiry": "true",
         "storagePathStyle": "false",
         "storageRegion": "auto",
         "storageSecretAccessKey": "very-secret",

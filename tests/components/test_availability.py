@@ -19,7 +19,7 @@ DEPLOYMENTS = ("service-deployment", "consumer-deployment", "dead-letters-deploy
 
 @pytest.fixture(scope="module")
 def new_stack():
-    return environment(**UNWATCHED, defaults="v0.4", eventingDelivery="amqp")
+    return environment(**UNWATCHED, eventingDelivery="amqp")
 
 
 def render_function_template(**keys):
@@ -34,23 +34,21 @@ def find_rabbitmq_template(stack):
 
 def test_no_volume_keeps_the_cluster_autoscaler_from_removing_a_node(new_stack):
     templates = [new_stack[name]["spec"]["template"] for name in DEPLOYMENTS]
-    for template in (*templates, render_function_template(defaults="v0.4")):
+    for template in (*templates, render_function_template()):
         local = [volume["name"] for volume in template["spec"]["volumes"] if "emptyDir" in volume]
         assert template["metadata"]["annotations"][SAFE_VOLUMES].split(",") == local
     assert SAFE_VOLUMES in find_rabbitmq_template(new_stack)["metadata"]["annotations"]
 
 
-def test_existing_stack_restarts_neither_functions_nor_rabbitmq():
-    template = render_function_template()
+def test_functions_can_keep_their_node():
+    template = render_function_template(functionSafeToEvict="false")
 
     assert SAFE_VOLUMES not in template["metadata"]["annotations"]
-    assert "tolerations" not in template["spec"]
-    assert "override" not in environment(**UNWATCHED)["backing-rabbitmq-cluster"]["spec"]
 
 
 def test_only_functions_leave_a_failed_node_early(new_stack):
     own = {"key": "tenants", "operator": "Exists"}
-    keys = {"defaults": "v0.4", "tenantPlacement": json.dumps({"*": {"tolerations": [own]}})}
+    keys = {"tenantPlacement": json.dumps({"*": {"tolerations": [own]}})}
 
     first, *added = render_function_template(**keys)["spec"]["tolerations"]
 
@@ -67,7 +65,7 @@ def test_only_functions_leave_a_failed_node_early(new_stack):
 
 @pytest.mark.parametrize("keys", [{"knativeManaged": "false"}, {"tenantFailoverSeconds": "0"}])
 def test_no_tolerations_for_another_knative_or_if_disabled(keys):
-    assert "tolerations" not in render_function_template(defaults="v0.4", **keys)["spec"]
+    assert "tolerations" not in render_function_template(**keys)["spec"]
 
 
 def test_shared_pods_have_priority_over_functions(new_stack):
@@ -79,7 +77,7 @@ def test_shared_pods_have_priority_over_functions(new_stack):
 
     assert {template["spec"]["priorityClassName"] for template in templates} == {priority["metadata"]["name"]}
     assert priority["value"] > 0
-    assert "priorityClassName" not in render_function_template(defaults="v0.4")["spec"]
+    assert "priorityClassName" not in render_function_template()["spec"]
 
 
 def test_only_rabbitmq_nodes_reach_its_cli(new_stack):

@@ -7,19 +7,16 @@ import pytest
 from components.manifests import function, job_run, kaniko, quota, replay_test, schedule
 from components.settings import SettingsError
 from components.settings.environment_defaults import CAPACITIES
-from components.settings.release_defaults import RELEASE_DEFAULTS
 from service.config.settings import read as read_service
 from tests.components.examples import BUILD, FUNCTION
 from tests.components.manifest_assertions import variables
 from tests.components.manifests.test_function import RUN
 from tests.components.pulumi_mocks import environment, parse
 from tests.components.test_quota import USES, number, pod_resources
-from tests.components.test_small_defaults import NEW_STACK
 
-KEYS = {key: RELEASE_DEFAULTS["v0.4"][key] for key in ("functionKeepWarmSeconds", "functionLimitsMillicores")}
-OLD_INSTANCE = (125, 192, 1000, 640, 1)
+NEVER_WARM = {"functionKeepWarmSeconds": "0"}
+INSTANCE = (125, 192, 1500, 640, 1)
 """What a default function's container and queue-proxy use of USES, and of the pods."""
-NEW_INSTANCE = (125, 192, 1500, 640, 1)
 
 
 def read_quota(capacity, **options):
@@ -47,39 +44,37 @@ def read_cpu(workload, name):
 @pytest.mark.parametrize("name", CAPACITIES)
 @pytest.mark.parametrize("keys", [{}, {"quotaFunctions": "1000"}])
 def test_busy_functions_keep_their_room_while_every_function_is_warm(name, keys):
-    before, after = (parse(environment=name, **keys, **added).capacity for added in ({}, KEYS))
+    cold, warm = (parse(environment=name, **keys, **added).capacity for added in (NEVER_WARM, {}))
 
-    assert (
-        count_instances(after, NEW_INSTANCE) - after.functions >= count_instances(before, OLD_INSTANCE) >= 10
-    )
+    assert count_instances(warm, INSTANCE) - warm.functions >= count_instances(cold, INSTANCE) >= 10
 
 
 @pytest.mark.parametrize("name", CAPACITIES)
 @pytest.mark.parametrize("millicores", [500, 1000, 4000])
 def test_higher_limit_does_not_lower_the_number_of_instances(name, millicores):
-    capacity = parse(environment=name, functionLimitsMillicores=str(millicores)).capacity
+    capacity = parse(environment=name, functionLimitsMillicores=str(millicores), **NEVER_WARM).capacity
 
     assert count_instances(capacity, (125, 192, millicores + 500, 640, 1)) == CAPACITIES[name].pods
     assert capacity.requests_cores == CAPACITIES[name].requests_cores
 
 
 def test_quota_of_a_new_production_stack():
-    capacity = parse(environment="prd", **KEYS).capacity
+    capacity = parse(environment="prd").capacity
 
     assert (capacity.pods, capacity.requests_cores, capacity.requests_gib) == (200, 29, 51)
     assert (capacity.limits_cores, capacity.limits_gib) == (240, 127)
 
 
 def test_operators_quota_is_not_raised():
-    capacity = parse(environment="dev", quotaPods="25", quotaLimitsCores="9", **KEYS).capacity
+    capacity = parse(environment="dev", quotaPods="25", quotaLimitsCores="9").capacity
 
     assert (capacity.pods, capacity.limits_cores) == (25, 9)
 
 
 def test_requests_are_compared_with_the_raised_limits():
-    assert parse(environment="dev", quotaRequestsCores="20", **KEYS).capacity.requests_cores == 20
-    with pytest.raises(SettingsError, match="quotaRequestsCores is 20 and quotaLimitsCores is 8"):
-        parse(environment="dev", quotaRequestsCores="20")
+    assert parse(environment="dev", quotaRequestsCores="20").capacity.requests_cores == 20
+    with pytest.raises(SettingsError, match="quotaRequestsCores is 20 and quotaLimitsCores is 9"):
+        parse(environment="dev", quotaRequestsCores="20", quotaLimitsCores="9")
 
 
 def test_quota_covers_the_raised_limits_of_builds_and_schedules():
@@ -112,7 +107,10 @@ def test_helpers_get_higher_limits_and_the_same_requests(millicores, limits):
     assert found == list(zip(["10m", "10m", "50m", "100m", "50m"], limits, strict=True))
 
 
-@pytest.mark.parametrize(("keys", "expected"), [({}, ("500m", 0, 0)), (NEW_STACK, ("1", 1000, 300))])
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [({}, ("1", 1000, 300)), ({**NEVER_WARM, "functionLimitsMillicores": "500"}, ("500m", 500, 0))],
+)
 def test_keys_reach_the_control_plane(keys, expected):
     container = environment(**keys).pod("service")["containers"][0]
     names = {name: value for name, value in variables(container).items() if isinstance(value, str)}
@@ -122,12 +120,12 @@ def test_keys_reach_the_control_plane(keys, expected):
     assert (functions.cpu_limit, functions.helper_millicores, functions.keep_warm_seconds) == expected
 
 
-def test_only_new_stacks_change_the_activators_probes():
-    existing, new = (environment(**keys)["backing-knative-serving"]["spec"] for keys in ({}, NEW_STACK))
+def test_activator_probes_often():
+    new = environment()["backing-knative-serving"]["spec"]
 
     frequency = {"container": "activator", "envVars": [{"name": "PROBE_FREQUENCY", "value": "50ms"}]}
     changed = [workload for workload in new["workloads"] if workload.keys() != {"name", "resources"}]
-    assert ("workloads" in existing, changed) == (False, [{"name": "activator", "env": [frequency]}])
+    assert changed == [{"name": "activator", "env": [frequency]}]
 
 
 def test_function_without_a_volume_can_write_to_its_root_but_its_jobs_cannot():

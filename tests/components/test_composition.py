@@ -46,7 +46,7 @@ def test_typed_values_mean_the_same_as_their_text():
     texts = {"knativeManaged": "false", "quotaFunctions": "50", "tenantQuotas": '{"a": {"stages": 1}}'}
 
     assert typed == parse(**texts, operators="all", mesh=None)
-    assert not parse(defaults="v0.4", tenantIsolation=False).tenants.isolation
+    assert not parse(tenantIsolation=False).tenants.isolation
 
 
 @pytest.mark.parametrize(("keys", "values"), OUTPUT_CASES)
@@ -80,7 +80,7 @@ def test_output_of_a_secret_key_becomes_a_secret():
 
 
 def test_protect_reaches_everything_that_an_upgrade_keeps():
-    requests = declare(lambda: create_platform({"defaults": "v0.4"}, protect=True)).requests
+    requests = declare(lambda: create_platform({}, protect=True)).requests
     unprotected = {name for name, request in requests.items() if request.custom and not request.protect}
 
     assert unprotected == {name for name in requests if name.startswith("platform-image-")}
@@ -145,7 +145,7 @@ def test_function_accepts_outputs(schedule_image):
 
 
 def test_roles_are_for_pod_identity_without_an_oidc_provider():
-    declared = environment(defaults="v0.4")
+    declared = environment()
     (statement,) = json.loads(declared["roles-build-role"]["assumeRolePolicy"])["Statement"]
 
     assert statement["Principal"] == {"Service": "pods.eks.amazonaws.com"}

@@ -148,17 +148,10 @@ def test_consumer_variables_match_its_settings():
     """)
 
 
-def test_without_start_replies_control_plane_has_no_start_trigger():
-    before, after = environment(), environment(parserStartReply="false")
-    (removed,) = set(before.identities()) - set(after.identities())
-    assert any(part.endswith(f"{START_EVENT}-trigger") for part in removed)
-    assert read_service(container_env(before, "service")).automation.delivery.parser_start_reply is True
-    assert read_service(container_env(after, "service")).automation.delivery.parser_start_reply is False
-
-
-def test_without_start_replies_consumer_delivers_only_to_function():
-    variables = container_env(environment(parserStartReply="false", **AMQP), "consumer")
-    assert set(variables["SUBSCRIBER_TYPES"].split(",")) == set(EVENT_TYPES) - {START_EVENT}
+def test_start_events_go_only_to_their_function():
+    variables = container_env(environment(**AMQP), "consumer")
+    assert START_EVENT not in variables["SUBSCRIBER_TYPES"].split(",")
+    assert not [name for name in environment().requests if START_EVENT in name]
 
 
 def test_consumer_delivers_to_flux_what_triggers_would():

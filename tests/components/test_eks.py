@@ -20,52 +20,9 @@ from tests.components.examples import ACCOUNT
 from tests.components.pulumi_mocks import ROOT, name_of
 from tests.releases import extract_release
 
-ON_EKS = {"defaults": "v0.4", "awsEksCluster": CLUSTER, "operators": "none"}
+ON_EKS = {"awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
-NEW_PERMISSIONS = {
-    "platform-access-service-role": "update",
-    "platform-admission-pods-policy": "create",
-    "platform-admission-pods-binding": "create",
-}
-CORRECTIONS = {
-    **NEW_PERMISSIONS,
-    "platform-observability-rules": "update",  # new alerts
-    **{
-        f"platform-observability-{key}-dashboard": "create-replacement"  # as for any change of a ConfigMap
-        for key in ("overview", "builds", "functions", "dead-letters", "slo", "cost")
-    },
-    "platform-backing-rabbitmq-policy": "update",  # the ports of its CLI
-    "platform-dead-letters-deployment": "update",  # the annotation for the Cluster Autoscaler
-    "platform-backing-knative-serving": "update",  # the disruption budgets
-    "platform-backing-knative-eventing": "update",
-    "platform-registry-functions-lifecycle": "delete",
-    "platform-registry-service-lifecycle": "delete",
-    "platform-registry-cache-lifecycle": "update",
-    "platform-roles-service-policy": "update",
-    "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
-    "platform-service-deployment": "update",  # the version
-} | {
-    f"platform-network-{pods}": "update"
-    for pods in ("broker-ingress", "builds", "dead-letters", "dispatchers", "service", "source")
-}
-"""What an upgrade changes in a stack whose configuration stays the same."""
-CLUSTER_OPERATOR = "rabbitmq-cluster-operator-Deployment/rabbitmq-system/rabbitmq-cluster-operator"
-CORRECTIONS_SINCE_0_5 = {
-    "platform-image-job": "create-replacement",  # every release builds its image
-    "platform-access-service-role": "update",  # it lists ResourceQuotas
-    "platform-service-deployment": "update",
-    "platform-dead-letters-deployment": "update",
-}
-CORRECTIONS_SINCE_0_4 = {
-    **CORRECTIONS_SINCE_0_5,
-    **NEW_PERMISSIONS,
-    f"platform-operators-{CLUSTER_OPERATOR}": "update",  # the image of new clusters
-}
-WITH_CONSUMER_AND_ALERTS = {
-    "platform-consumer-deployment": "update",
-    "platform-backing-topology-knative-lambda-dead-letters-permission": "update",
-    "platform-observability-rules": "update",
-}
+REMOVED_KEYS = ("defaults", "eventingSharedTriggers")
 READS_OIDC_PROVIDER = {"platform-roles-oidc": "read"}
 
 
@@ -105,7 +62,7 @@ class Project:
     def list_resources(self):
         return json.loads(self.run("stack", "export"))["deployment"]["resources"]
 
-    def list_stateful(self):
+    def list_stateful(self, kinds=STATEFUL_KINDS):
         ignored = {"override": None}  # RabbitMQ's pod template, whose change keeps the volumes
         return {
             item["urn"]: (
@@ -114,7 +71,7 @@ class Project:
                 item["inputs"].get("spec", {}) | ignored,
             )
             for item in self.list_resources()
-            if item["custom"] and item["type"].rpartition(":")[2] in STATEFUL_KINDS
+            if item["custom"] and item["type"].rpartition(":")[2] in kinds
         }
 
     def list_used_names(self):
@@ -142,7 +99,7 @@ def project(tmp_path, capfd):
 
 @pytest.fixture(scope="module")
 def previous_release(tmp_path_factory):
-    return extract_release("87cda612", tmp_path_factory.mktemp("release"))
+    return extract_release("837ce19fe", tmp_path_factory.mktemp("release"))
 
 
 def deploy_with(release: Path, project):
@@ -160,7 +117,6 @@ def deploy_with(release: Path, project):
         ({"awsEksCluster": "typo"}, f"'typo', but that cluster cannot be read in {REGION}; check the name"),
         ({"awsAccountId": "210987654321"}, f"which is in the account {ACCOUNT}, but awsAccountId is 2109"),
         ({"allowedRegistries": "ghcr.io"}, f"add {ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com"),
-        ({"defaults": ""}, "but defaults is not set; set it to v0.5"),
     ],
 )
 def test_bad_setting_creates_nothing(project, keys, message):
@@ -191,17 +147,14 @@ def test_two_stacks_fit_in_one_account(project, oidc_provider, tmp_path, capfd):
 
 
 @pytest.mark.long
-def test_oidc_provider_of_0_4_survives_an_upgrade_and_a_reinstallation(project, oidc_provider, tmp_path):
+def test_oidc_provider_survives_a_reinstallation(project, oidc_provider):
     iam, identity = connect("iam"), {"OpenIDConnectProviderArn": oidc_provider}
     iam.delete_open_id_connect_provider(**identity)
-    project.configure(**ON_EKS, awsOidcIssuerUrl=create_cluster("second"))
-    deploy_with(extract_release("da19005a", tmp_path / "release"), project)
+    project.configure(**ON_EKS, awsOidcIssuerUrl=create_cluster("second")).up()
     tags = [{"Key": "owner", "Value": "cluster"}]
     iam.tag_open_id_connect_provider(Tags=tags, **identity)
     names = list_names()
 
-    assert {name: op for name, op in project.preview().items() if "-roles-" in name} == READS_OIDC_PROVIDER
-    project.up()
     project.run("preview", "--expect-no-changes")
     project.run("destroy", "--yes", "--skip-preview")
     project.up()
@@ -210,78 +163,76 @@ def test_oidc_provider_of_0_4_survives_an_upgrade_and_a_reinstallation(project, 
     assert iam.list_open_id_connect_provider_tags(**identity)["Tags"] == tags
 
 
+def list_lifecycle_rules():
+    s3 = connect("s3")
+    buckets = [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
+    return {bucket: s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"] for bucket in buckets}
+
+
+def read_control_plane_variables(project):
+    (deployment,) = (item for item in project.list_resources() if item["urn"].endswith("-service-deployment"))
+    (container,) = deployment["inputs"]["spec"]["template"]["spec"]["containers"]
+    return {entry["name"]: entry.get("value") for entry in container["env"]}
+
+
 @pytest.mark.long
-def test_aws_stack_of_the_previous_release_keeps_its_names(project, previous_release, oidc_provider):
-    deploy_with(previous_release, project.configure(awsAccountId=ACCOUNT, awsOidcProviderArn=oidc_provider))
-    names, stateful = list_names(), project.list_stateful()
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"environment": "prd", "awsAccountId": ACCOUNT},
+        {"environment": "prd", "defaults": "v0.5", **ON_EKS},
+        {"stores": "cluster"},
+    ],
+    ids=["aws", "aws-with-defaults", "in-cluster"],
+)
+def test_upgrade_by_the_changelog_keeps_everything_stored(project, previous_release, oidc_provider, keys):
+    keys = keys | ({"awsOidcProviderArn": oidc_provider} if "awsAccountId" in keys else {})
+    deploy_with(previous_release, project.configure(**keys))
+    names, stateful, rules = list_names(), project.list_stateful(), list_lifecycle_rules()
+    variables = read_control_plane_variables(project)
+    if "defaults" not in keys:
+        assert "eventingSharedTriggers" in project.configure(**keys, eventingDelivery="triggers").up(
+            fails=True
+        )
+        deploy_with(
+            previous_release, project.configure(**keys, eventingSharedTriggers=True, waitForReady=True)
+        )
+    queues = project.list_stateful(("Broker", "Trigger")).keys()
 
-    assert project.preview() == CORRECTIONS
+    for key in REMOVED_KEYS:
+        project.run("config", "rm", key)
+    if keys.get("environment") == "prd":
+        assert "set eventingDelivery to triggers" in project.up(fails=True)
+        project.run("config", "set", "eventingDelivery", "triggers")
+    steps = project.preview()
+    project.up()
 
-    project.configure(**ON_EKS).up()
-
-    assert (list_names(), project.list_stateful(), project.preview()) == (names, stateful, {})
-    assert project.list_used_names() < names
+    kept = {name_of(urn) for urn in (*stateful, *queues)}
+    assert {op for name, op in steps.items() if name in kept} <= {"update"}
+    assert (list_names(), list_lifecycle_rules(), project.list_stateful()) == (names, rules, stateful)
+    assert (project.list_stateful(("Broker", "Trigger")).keys(), project.preview()) == (queues, {})
+    upgraded = read_control_plane_variables(project)
+    for name in ("PULUMI_BACKEND_URL", "S3_TMP_BUCKET", "ECR_REGISTRY", "STORAGE_EXPIRY"):
+        assert upgraded.get(name) == variables.get(name)
     console = terminal.connect(os.environ, color="never", non_interactive=True)
     session = Session(project.folder, GlobalFlags(stack="first", config_file=""), os.environ, console, {})
     inspected = service_environment(Stack(session).manifests())
-    assert inspected["PULUMI_BACKEND_URL"].startswith("s3://knative-lambda-dev-state?")
-    assert f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com" in inspected.values()
+    assert inspected["PULUMI_BACKEND_URL"] == variables["PULUMI_BACKEND_URL"]
 
 
 @pytest.mark.long
-def test_adopting_the_defaults_keeps_volumes_and_rabbitmq(project, previous_release):
-    deploy_with(previous_release, project.configure(stores="cluster"))
-    stateful = project.list_stateful()
+def test_stack_that_cannot_be_updated_can_be_destroyed(project, previous_release, tmp_path):
+    keys = {
+        "stores": "cluster",
+        "operators": "all",
+        "operatorsMirror": str(write_mirror(tmp_path / "mirror")),
+    }
+    deploy_with(previous_release, project.configure(**keys, environment="stg", defaults="v0.5"))
+    project.run("config", "rm", "defaults")
 
-    project.configure(stores="cluster", defaults="v0.4").up()
+    assert "set eventingSwitch to true" in project.up(fails=True)
+    assert project.run("stack", "output", "namespace") == "knative-lambda-stg\n"
+    project.run("state", "unprotect", "--all", "--yes")
+    project.run("destroy", "--run-program", "--yes", "--skip-preview")
 
-    assert project.list_stateful() == stateful
-    assert sum("PersistentVolumeClaim" in urn for urn in stateful) == 2
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("keys", "corrections"),
-    [
-        ({"awsEksCluster": CLUSTER}, {}),
-        ({"stores": "cluster", "operators": "all", "eventingDelivery": "amqp"}, WITH_CONSUMER_AND_ALERTS),
-    ],
-    ids=["eks", "in-cluster"],
-)
-def test_unchanged_stack_of_0_4_gets_only_corrections(project, tmp_path, keys, corrections):
-    keys = keys | {"operatorsMirror": str(write_mirror(tmp_path / "mirror"))}
-    deploy_with(extract_release("da19005a", tmp_path / "release"), project.configure(**keys, defaults="v0.4"))
-    stateful = project.list_stateful()
-
-    steps = {name: op for name, op in project.preview().items() if "-image-source-" not in name}
-
-    assert steps == CORRECTIONS_SINCE_0_4 | corrections
-    for defaults in ("v0.4", "v0.5"):
-        project.configure(**keys, defaults=defaults).up()
-        assert (project.list_stateful(), project.preview()) == (stateful, {})
-    sources = [item["inputs"] for item in project.list_resources() if "-image-source-" in item["urn"]]
-    assert {"binaryData" in config_map for config_map in sources} == {True}, "no hook can fill a file"
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("keys", "corrections"),
-    [
-        ({"awsEksCluster": CLUSTER}, {}),
-        (
-            {"stores": "cluster", "operators": "all", "eventingDelivery": "amqp"},
-            {"platform-consumer-deployment": "update", "platform-observability-rules": "update"},
-        ),
-    ],
-    ids=["eks", "in-cluster"],
-)
-def test_unchanged_stack_of_0_5_gets_only_corrections(project, tmp_path, keys, corrections):
-    project.configure(**keys, operatorsMirror=str(write_mirror(tmp_path / "mirror")), defaults="v0.5")
-    deploy_with(extract_release("c83ff5be", tmp_path / "release"), project)
-    stateful = project.list_stateful()
-
-    steps = {name: op for name, op in project.preview().items() if "-image-source-" not in name}
-
-    assert steps == CORRECTIONS_SINCE_0_5 | corrections
-    project.up()
-    assert (project.list_stateful(), project.preview()) == (stateful, {})
+    assert not json.loads(project.run("stack", "export"))["deployment"].get("resources")

@@ -26,7 +26,7 @@ from tests.on_the_path import needs
 EKSCTL = Module("github.com/weaveworks/eksctl", "v0.230.0")
 CLUSTER_CONFIG = yaml.safe_load((ROOT / "stacks/eksctl.yaml").read_text())
 ADDONS = {addon["name"]: addon for addon in CLUSTER_CONFIG["addons"]}
-ON_ARM = UNWATCHED | {"defaults": "v0.5", "eventingDelivery": "amqp", "functionArchitecture": "arm64"}
+ON_ARM = UNWATCHED | {"eventingDelivery": "amqp", "functionArchitecture": "arm64"}
 
 
 @pytest.mark.long
@@ -73,12 +73,9 @@ def test_functions_cannot_assume_the_roles_of_addons_or_nodes():
     assert all(group["disablePodIMDS"] for group in CLUSTER_CONFIG["managedNodeGroups"])
 
 
-@pytest.mark.parametrize(
-    ("name", "defaults", "millicores"),
-    [("dev", "v0.5", (100, 50)), ("dev", "v0.4", (500, None)), ("prd", "v0.5", (500, None))],
-)
-def test_only_a_new_dev_has_smaller_requests(name, defaults, millicores):
-    settings = parse(environment=name, defaults=defaults)
+@pytest.mark.parametrize(("name", "millicores"), [("dev", (100, 50)), ("prd", (500, None))])
+def test_only_dev_has_smaller_requests(name, millicores):
+    settings = parse(environment=name)
 
     assert (
         settings.builds.requests_millicores,

@@ -12,7 +12,7 @@ import pytest
 from components.settings import ENVIRONMENTS, SettingsError
 from tests.components.examples import ACCOUNT, ECR, ELSEWHERE, PROVIDER, ROLE, UNWATCHED
 from tests.components.manifest_assertions import that
-from tests.components.pulumi_mocks import ROOT, environment, environment_with
+from tests.components.pulumi_mocks import ROOT, environment, environment_with, is_secret, unwrap_secrets
 
 
 @pytest.mark.parametrize("name", ENVIRONMENTS)
@@ -26,20 +26,22 @@ def test_resource_identities_are_stable(name):
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
 def test_outputs_of_an_environment_are_exported(name):
     declared, inside = environment(name), f"knative-lambda-{name}.svc.cluster.local"
-    assert declared.exports == {**declared.outputs["platform"], "engine": "embedded"}
-    assert declared.outputs["platform"] == {
+    assert declared.exports == {**unwrap_secrets(declared.outputs["platform"]), "engine": "embedded"}
+    outputs, has_broker = dict(declared.outputs["platform"]), name == "dev"
+    ingress = "broker-dev-broker-ingress" if has_broker else "consumer"
+    assert is_secret(outputs.pop("api_token"))
+    assert outputs == {
         "namespace": f"knative-lambda-{name}",
-        "broker_name": f"knative-lambda-broker-{name}",
-        "broker_url": f"http://knative-lambda-broker-{name}-broker-ingress.{inside}",
+        "broker_name": f"knative-lambda-broker-{name}" if has_broker else "",
+        "broker_url": f"http://knative-lambda-{ingress}.{inside}",
         "dead_letter_sink": f"http://knative-lambda-dlq-handler.{inside}",
         "amqp_host": f"rabbitmq-cluster-{name}.rabbitmq-{name}.svc.cluster.local",
         "amqp_publisher_secret": "notifi-publisher-user-credentials",
         "build_account": "kaniko-builder",
         "service_account": "knative-lambda-builder",
         "webhook_paths": {},
-        "api_token": "",
-        "service_role_arn": "",
-        "build_role_arn": "",
+        "service_role_arn": f"arn:aws:iam:::knative-lambda-builder-{name}",
+        "build_role_arn": f"arn:aws:iam:::kaniko-builder-{name}",
         "gitops_role_arn": "",
         "source_bucket": f"knative-lambda-{name}-fusion-modules-tmp",
         "context_bucket": f"knative-lambda-{name}-context-tmp",
@@ -135,16 +137,17 @@ def test_custom_namespace_is_used_throughout():
 
 
 def test_warns_about_missing_aws_roles():
-    (of_defaults, of_both, of_rabbitmq), (first, of_one, _) = (
+    (of_identity, of_rabbitmq), (of_one, _) = (
         environment().warnings,
         environment_with("buildRoleArn").warnings,
     )
-    assert of_defaults.startswith("defaults is not set")
-    assert first == of_defaults
-    assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
+    assert "the IAM roles are for EKS Pod Identity" in of_identity
+    assert (
+        "or set serviceRoleArn and buildRoleArn to existing"
+        in environment(awsPodIdentity="false").warnings[0]
+    )
     assert "or set serviceRoleArn to existing roles" in of_one
-    assert environment_with("awsOidcIssuerUrl").warnings == [of_defaults, of_rabbitmq]
-    assert environment(**UNWATCHED, storageExpiry="true").warnings == [of_defaults, of_rabbitmq]
+    assert environment_with("awsOidcIssuerUrl").warnings == environment(**UNWATCHED).warnings == [of_rabbitmq]
 
 
 EXISTING_BUCKETS = {"storageEndpoint": "", "storageProvider": "s3-compatible"}

@@ -6,8 +6,7 @@ import pytest
 
 from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
 from components.manifests.operator_objects import identify
-from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, KNATIVE_OPERATOR
-from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
+from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, KNATIVE_OPERATOR, NEW_RABBITMQ_IMAGE
 from tests.cluster.release_mirror import list_release_objects
 from tests.components.pulumi_mocks import environment
 from tests.infrastructure.layout import Layout
@@ -23,7 +22,7 @@ def installers(tmp_path_factory):
     """The objects that the Knative Operator and each resource of the stack declare, by installer."""
     folder = tmp_path_factory.mktemp("project")
     files = list_release_objects() | releases.read_release_files(Installer(Layout(folder)))
-    keys = {key: value for key, value, _ in NEW_STACK_DEFAULTS} | {"operatorsRequestsMillicores": "50"}
+    keys = {"rabbitmqImage": NEW_RABBITMQ_IMAGE}
     mirror = releases.write_mirror(folder / "mirror", files)
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)  # for the lock file

@@ -64,7 +64,7 @@ def test_keys_reach_the_control_plane_but_not_knative_or_the_defaults_of_other_c
     ("keys", "cores", "gib"), [({}, 29, 51), (SMALL, 27, 47), ({CPU: "500", MEMORY: "128"}, 76, 57)]
 )
 def test_room_for_warm_instances_follows_the_keys(keys, cores, gib):
-    capacity = parse(environment="prd", defaults="v0.5", **keys).capacity
+    capacity = parse(environment="prd", **keys).capacity
 
     assert (capacity.requests_cores, capacity.requests_gib) == (cores, gib)
 

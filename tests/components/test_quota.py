@@ -114,7 +114,7 @@ def test_limit_range_defaults_and_maximum():
 
 
 def test_new_stack_waits_until_the_quota_counts_functions():
-    declared = environment(defaults="v0.4")
+    declared = environment()
     ((_, is_met),) = conditions(declared["quotas-quota"]["metadata"]["annotations"]["pulumi.com/waitFor"])
 
     assert not is_met({"status": {"used": {"pods": "0"}}})

@@ -1,4 +1,4 @@
-"""Tests that upgrades and setting changes avoid updates that webhooks reject.
+"""Tests that changes of settings avoid updates that webhooks reject.
 
 Objects are rendered to files, so no cluster is needed. tests/cluster has a cluster that rejects updates by
 the same table.
@@ -15,8 +15,8 @@ import pulumi
 import pytest
 from pulumi.output import UNKNOWN
 
-from components import kubernetes_objects
 from components.access import Access, AccessArgs
+from components.broker import Broker, BrokerArgs
 from components.build import BuildComponent
 from components.immutable_fields import IMMUTABLE, changes, kind_of
 from components.manifests import kaniko
@@ -30,7 +30,7 @@ from engine.kubernetes import KubernetesProviders
 from tests import salts
 from tests.components.every_key import EVERY_KEY
 from tests.components.examples import BUILD, ELSEWHERE, UNWATCHED
-from tests.components.pulumi_mocks import ROOT, environment, environment_with, name_of, parse
+from tests.components.pulumi_mocks import environment, environment_with, name_of, parse
 from tests.emulator.apiserver.server_thread import local_server
 
 STACK = StackRef("knative-lambda", "test")
@@ -58,22 +58,8 @@ class Stack:
 
 def platform(**keys):
     """Return a platform program without monitoring, which has no immutable fields."""
-    settings = parse(**UNWATCHED | keys)
+    settings = parse(**UNWATCHED | {"serviceImage": "registry.test/control-plane:1"} | keys)
     return lambda: Platform("platform", settings)
-
-
-def deploy_earlier_version(folder, name="dev", commit="45d6c23"):
-    """Return an environment whose objects of the kinds in IMMUTABLE are as a commit declared them."""
-    text = (ROOT / f"tests/components/golden/made/{commit}.json").read_text()
-    golden = json.loads(re.sub(r"-dev\b(?!\Wknative)", f"-{name}", text))
-    original = kubernetes_objects.kubernetes_object
-    with mock.patch.object(
-        kubernetes_objects,
-        "kubernetes_object",
-        lambda name, new, opts: original(name, golden.get(name, new), opts),
-    ):
-        (stack := Stack(folder)).run("up", platform(environment=name))
-    return stack
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -87,13 +73,13 @@ def no_cluster_and_quick_keys():
 @pytest.fixture(scope="module")
 def made_once(tmp_path_factory):
     folder = tmp_path_factory.mktemp("dev")
-    deploy_earlier_version(folder)
+    Stack(folder).run("up", platform())
     return folder, shutil.copytree(folder, tmp_path_factory.mktemp("kept") / "dev")
 
 
 @pytest.fixture
 def existing(made_once):
-    """The `dev` stack as of 45d6c23. The folder is part of the stack, so it is always the same."""
+    """A `dev` stack. The folder is part of the stack, so it is always the same."""
     folder, kept = made_once
     shutil.rmtree(folder)
     return Stack(shutil.copytree(kept, folder))
@@ -114,27 +100,6 @@ def waits(monkeypatch):
     return asked
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("name", "commit"), [("prd", "e2de68c"), ("dev", "45d6c23"), ("stg", "72505c2"), ("prd", "b5a4ad7e")]
-)
-def test_upgrade_changes_no_immutable_field(tmp_path, waits, request, name, commit):
-    stack = (
-        request.getfixturevalue("existing")
-        if name == "dev"
-        else deploy_earlier_version(tmp_path, name, commit)
-    )
-    before = stack.objects()
-    assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
-    after = stack.objects()
-    rules = {
-        name: IMMUTABLE.get(kind_of(manifest)) for name, manifest in before.items() if "kind" in manifest
-    }
-    changed = {name: [*changes(before[name], after[name], rule)] for name, rule in rules.items() if rule}
-    assert len(changed) > 40
-    assert {name: fields for name, fields in changed.items() if fields} == {}
-
-
 def test_ignores_changes_to_unconfigurable_broker_fields():
     ignored = environment().requests["platform-eventing-broker"].ignoreChanges
     delivery = environment()["eventing-broker"]["spec"]["delivery"]
@@ -146,15 +111,19 @@ def test_unknown_list_items_are_not_changes(new, changed):
     assert [*changes({"spec": [1, 2]}, {"spec": new}, IMMUTABLE["rabbitmq.com/v1beta1:Binding"])] == changed
 
 
-def test_preview_rejects_change_that_loses_events(existing):
+def test_component_rejects_change_that_loses_events(tmp_path):
+    """A program can declare a Broker without Platform, whose own check would come first."""
+    names = dict.fromkeys(("broker_name", "namespace", "rabbitmq_cluster", "rabbitmq_namespace"), "dev")
+    stack, args = Stack(tmp_path), BrokerArgs(**names, event_types=())
+    stack.run("up", lambda: Broker("eventing", args))
     message = re.escape(
-        "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
-        "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
+        "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker dev/dev "
+        "cannot change in place (knative-extensions/eventing-rabbitmq, "
         "pkg/apis/eventing/v1alpha1/broker_validation.go), and a replacement would have new queues and lose "
         "all queued events; revert the change"
     )
     with pytest.raises(UpdateFailed, match=rf"{message}.* docs/operations/maintenance\.md"):
-        existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))
+        stack.run("preview", lambda: Broker("eventing", replace(args, dead_letter_uri="https://dead.test/")))
 
 
 def test_preview_rejects_smaller_rabbitmq_volumes(existing, monkeypatch):
@@ -177,17 +146,16 @@ def test_rabbitmq_keys_change_guarded_fields(key, name, field):
     assert f"{name} cannot change" in new.requests[name].hooks.before_update
 
 
-@pytest.mark.parametrize("keys", [{}, {"tenantIsolation": "true", "mesh": "", "buildSourcePlace": ""}])
+@pytest.mark.parametrize("keys", [{}, {"tenantIsolation": "true", "mesh": "", "functionOwnSecrets": ""}])
 def test_other_keys_replace_no_queue(keys, existing):
     left_out = {"namespace", "environment", "secretsStore", *ELSEWHERE, *LOSE_EVENTS}
-    left_out.add("parserStartReply")  # its queue has only copies of events
     others = {key: text for key, text in EVERY_KEY.items() if key not in left_out}
     # These keys need other settings: a secret or an allowed registry.
     allowed = "registry.test,registry.test:5000,registry.example,ghcr.io"
     others |= {"gitopsEnabled": "false", "storageAccessKeyId": "", "allowedRegistries": allowed}
     steps = existing.run("preview", platform(**others | keys))
     queues = ("platform-eventing", "platform-backing-topology", "platform-backing-rabbitmq")
-    assert "platform-eventing-broker" in steps["update"], "an annotation, as with any upgrade"
+    assert "platform-service-deployment" in steps["update"]
     assert [name for name in steps["replace"] | steps["delete"] if name.startswith(queues)] == []
 
 

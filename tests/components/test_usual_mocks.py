@@ -13,17 +13,12 @@ from components.settings import KEYS, PlatformSettings
 from tests.components.examples import ACCOUNT, ISSUER, PROVIDER, SHARED
 from tests.components.pulumi_mocks import HOOKS
 
-CURRENT = {"defaults": "v0.5"}
 CASES = [
-    *(
-        pytest.param({"environment": name, **defaults}, id=f"{name}-{len(defaults)}")
-        for name in ("local", "dev", "stg", "prd")
-        for defaults in ({}, CURRENT)
-    ),
-    pytest.param({**CURRENT, "awsOidcProviderArn": PROVIDER}, id="oidc-provider"),
-    pytest.param({**CURRENT, "awsOidcIssuerUrl": f"https://{ISSUER}"}, id="oidc-issuer"),
-    pytest.param({**CURRENT, "awsEksCluster": "a", "awsAccountId": "", "operators": "none"}, id="eks"),
-    pytest.param({**CURRENT, "awsEksCluster": "a", "awsPodIdentity": True, "operators": "none"}, id="pods"),
+    *(pytest.param({"environment": name}, id=name) for name in ("local", "dev", "stg", "prd")),
+    pytest.param({"awsOidcProviderArn": PROVIDER}, id="oidc-provider"),
+    pytest.param({"awsOidcIssuerUrl": f"https://{ISSUER}"}, id="oidc-issuer"),
+    pytest.param({"awsEksCluster": "a", "awsAccountId": "", "operators": "none"}, id="eks"),
+    pytest.param({"awsEksCluster": "a", "awsPodIdentity": True, "operators": "none"}, id="pods"),
     *(pytest.param(keys, id=f"shared-{n}", marks=pytest.mark.long) for n, keys in enumerate(SHARED)),
 ]
 
@@ -67,4 +62,4 @@ def test_platform_resolves_all_outputs(keys):
 
     assert "kubernetes:core/v1:Namespace" in mocks.types
     assert None not in outputs.values()
-    assert bool(outputs["api_token"]) == ("defaults" in keys and keys["environment"] != "local")
+    assert bool(outputs["api_token"]) == (keys["environment"] != "local" and "serviceApiTokens" not in keys)

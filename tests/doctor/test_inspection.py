@@ -247,7 +247,7 @@ def test_tokens_are_not_compared_with_the_placeholder():
 @pytest.mark.parametrize(
     ("keys", "message"),
     [
-        ({"awsEksCluster": "a", "defaults": "v0.5", "operators": "none"}, "set awsAccountId"),
+        ({"awsEksCluster": "a", "operators": "none"}, "set awsAccountId"),
         (
             {"registryAddress": "a.test", "storageAccessKeyId": "a", "storageSecretAccessKey": SECRET},
             "decrypt",

@@ -26,10 +26,9 @@ def make_deployment(variables):
 @cases(
     ({"stores": "cluster"}, True, ""),
     ({"stores": "cluster", "storageExpiry": "false"}, False, OPT_IN),
-    (EXTERNAL, False, OPT_IN),
+    (EXTERNAL | {"storageExpiry": "false"}, False, OPT_IN),
     (EXTERNAL | {"storageExpiry": "true"}, True, ""),
-    (EXTERNAL | {"defaults": "v0.4"}, True, ""),
-    ({"awsAccountId": "123456789012", "defaults": "v0.4"}, False, ""),
+    ({"awsAccountId": "123456789012"}, False, ""),
 )
 def test_expiry_is_opt_in_only_for_existing_external_storage(keys, deletes, expected):
     variables = PlatformSettings.parse({"environment": "dev", **keys}).variables() | {"S3_TMP_BUCKET": "tmp"}
@@ -60,10 +59,10 @@ def test_volume_is_noted_before_it_is_full(claim, free_bytes, free_inodes, expec
 
 
 @cases(
-    ({}, "", "ok: …belongs to this environment"),
-    ({"logs/1": ""}, "", "note: …no owner object…nothing in it expires…set storageExpiry to true"),
+    ({}, "false", "ok: …belongs to this environment"),
+    ({"logs/1": ""}, "false", "note: …no owner object…nothing in it expires…set storageExpiry to true"),
     ({"logs/1": ""}, "true", "ok: …"),
-    ({"logs/1": "", OWNER_KEY: "s3://state"}, "", "ok: …"),
+    ({"logs/1": "", OWNER_KEY: "s3://state"}, "false", "ok: …"),
     ({OWNER_KEY: "s3://other"}, "true", "note: …'s3://other'…set storageContextBucket…"),
 )
 def test_missing_proof_of_ownership_is_noted(objects, expiry, expected, tmp_path):
@@ -72,7 +71,6 @@ def test_missing_proof_of_ownership_is_noted(objects, expiry, expected, tmp_path
     with serving(ObjectStore(tmp_path)) as server:
         keys = {
             "environment": "dev",
-            "defaults": "v0.5",
             "storageEndpoint": server.url,
             "storageExpiry": expiry,
         }

@@ -103,7 +103,7 @@ async def test_finds_nothing_for_code_that_publishes_custom_events(live_variable
 async def test_names_who_can_still_build_shared_code(live_variables):
     live = await live_variables(naming.source_prefix, shared=b"")
 
-    assert "only an operator's build.start without a source" in check(ON | {"SOURCE_FALLBACK": "true"}, live)
+    assert "only an operator's build.start without a source" in check(ON, live)
 
 
 async def test_lists_what_would_stop_working(live_variables):

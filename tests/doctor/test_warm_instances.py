@@ -10,7 +10,6 @@ from components.manifests.knative import QUEUE_PROXY
 from doctor import warm_instances
 from tests.components.examples import FUNCTION as ARGS
 from tests.components.pulumi_mocks import parse
-from tests.components.test_small_defaults import NEW_STACK
 from tests.doctor.test_checks import FUNCTION, cluster, format_findings, make_object, pod
 
 ROOMY = {
@@ -33,7 +32,7 @@ def check(hard, services, pods=()):
 
 
 def test_default_quota_of_a_new_stack_has_room():
-    capacity = parse(**NEW_STACK, environment="dev").capacity
+    capacity = parse(environment="dev").capacity
     hard = quota.resource_quota("own", capacity, 0)["spec"]["hard"]
 
     assert check(hard, make_services(capacity.functions, limits=("1", "512Mi"))).startswith("ok: ")

@@ -2,9 +2,9 @@
 
 import json
 
+from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import PlatformSettings
 from installer.choices import choose_configuration
-from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
 from tests.automation.tables import cases
 from tests.doctor.test_checks import DEFAULT, FAST, GP2, cluster, make_object, running
 
@@ -103,7 +103,7 @@ def test_chooses_a_public_load_balancer_on_eks(live, load_balancer_type):
 
 
 def test_lists_the_defaults_of_a_new_project_and_keeps_other_values():
-    written = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+    written = {"rabbitmqImage": NEW_RABBITMQ_IMAGE}
 
     assert written.items() <= choose(cluster(), **written).items()
     assert "tenantIsolation" not in choose(cluster(), tenantIsolation="false")

@@ -60,7 +60,7 @@ def test_only_the_default_build_fits_the_default_nodes_of_eksctl(declare_manifes
     """The larger build would fit if it came first. Each m5.large has 1930m, of which add-ons take 440m."""
     eks = cluster(nodes=[node(name, cpu="1490m", pods=23) for name in "ab"])
 
-    (finding,) = check_capacity(eks, declare_manifests(defaults="v0.5", **EKS_DEFAULTS, **keys))
+    (finding,) = check_capacity(eks, declare_manifests(**EKS_DEFAULTS, **keys))
 
     assert finding.state == state, finding.found
 

@@ -64,14 +64,13 @@ def test_stable_revision_is_retained_until_the_switch_is_recorded(world):
     assert find_highest_share(world, "v3") == 10
 
 
-def test_canary_that_awaits_promotion_is_not_promoted_by_a_deleted_stable_revision(world):
-    run(world, "deploy v1", "deploy v2 --canary")
+def test_deleted_stable_revision_counts_as_failed(world):
+    run(world, "deploy v1")
+    send(world, "deploy v2 --canary")
 
     delete_first_revision(world)
     world.end_starts()
-    assert find_highest_share(world, "v2") == 10
 
-    run(world, "promote")
     assert list_shares(world.route("")) == [("v2", 100)]
 
 

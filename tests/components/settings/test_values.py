@@ -78,7 +78,10 @@ def test_every_key_reaches_its_setting():
         ({"environment": "local", "storageProvider": "aws"}, {"storageProvider": "aws"}),
         ({"environment": "dev"}, {"registryRetentionDays": 0, "serviceLogLevel": "debug"}),
         ({"environment": "prd"}, {"registryRetentionDays": 0, "serviceLogLevel": "warn"}),
-        ({"storageEndpoint": "http://m"}, {"storageProvider": "s3-compatible", "registryProvider": "ecr"}),
+        (
+            {"storageEndpoint": "http://m", "storageExpiry": "false"},
+            {"storageProvider": "s3-compatible", "registryProvider": "ecr"},
+        ),
         ({"registryAddress": "ghcr.io"}, {"storageProvider": "aws", "registryProvider": "oci"}),
         ({"registryPullConfig": "{}"}, {"registryProvider": "ecr"}),
         ({"servingNamespace": "knative"}, {"ingressNamespace": "knative"}),
@@ -97,8 +100,8 @@ def test_derived_defaults(keys, following):
         ({"engine": "automation-api", "driftChecksPerMinute": "5"}, "DRIFT_CHECKS_PER_MINUTE", "5"),
         ({}, "DRIFT_HEAL", ""),
         ({"driftHeal": "Trigger, Service"}, "DRIFT_HEAL", "Trigger,Service"),
-        ({}, "CONSOLE", ""),
-        ({"serviceConsole": "true"}, "CONSOLE", "true"),
+        ({}, "CONSOLE", "true"),
+        ({"serviceConsole": "false"}, "CONSOLE", "false"),
         ({}, "SOURCE_RATE", ""),
         ({"serviceSourceRate": "3"}, "SOURCE_RATE", "3"),
         ({}, "ECR_RETENTION_DAYS", ""),
@@ -162,7 +165,7 @@ def test_flux_token_secret_needs_no_triggers():
 
 @pytest.mark.parametrize("region", ["auto", "fr-par", "gra", "fsn1", "us-west-004", "nyc3", "RegionOne"])
 def test_s3_compatible_storage_accepts_any_region(region):
-    settings = parse(storageEndpoint="https://s3.test", storageRegion=region)
+    settings = parse(storageEndpoint="https://s3.test", storageRegion=region, storageExpiry="false")
     assert (settings.storage_region, settings.aws.region) == (region, "us-west-2")
 
 
@@ -208,14 +211,14 @@ def test_stack_file_requires_aws_account(name):
     with pytest.raises(SettingsError, match="awsAccountId is required for ECR") as refused:
         settings_from_config(yaml.safe_load(text)["config"])
     assert len(refused.value.problems) == 1
-    config = yaml.safe_load(completed)["config"] | {"knative-lambda:defaults": "v0.4"}
+    config = yaml.safe_load(completed)["config"]
     assert settings_from_config(config).aws.eks_cluster == "my-cluster"
 
 
 def test_local_stack_shares_all_sources():
     config = yaml.safe_load((STACKS / "Pulumi.local.yaml").read_text())["config"]
     assert settings_from_config(config) == parse(
-        environment="local", awsAccountId="", functionLoopDetection="true", functionSharedSources="*"
+        environment="local", awsAccountId="", functionSharedSources="*"
     )
 
 

@@ -1,4 +1,4 @@
-"""Tests that a new stack runs few pods, and that an existing one keeps what it has."""
+"""Tests that a stack with Triggers runs few pods."""
 
 import pytest
 
@@ -6,12 +6,8 @@ from components import naming
 from components.manifests.broker import name_exchange
 from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.settings import EVENT_TYPES, RESPONSES, SettingsError
-from kn_lambda.scaffolding.environment_project import NEW_STACK_DEFAULTS
-from service.config.settings import read as read_service
-from tests.components.manifest_assertions import variables
 from tests.components.pulumi_mocks import environment, parse
 
-NEW_STACK = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
 UID = "0b0f7a4e-6a3c-4f0e-9d55-3f1f6f3c2a10"
 
 
@@ -29,8 +25,8 @@ def list_filters(declared):
     return filters
 
 
-def test_existing_stack_keeps_a_trigger_for_each_type():
-    filters = list_filters(environment())
+def test_local_environment_has_a_trigger_for_each_type():
+    filters = list_filters(environment("local"))
 
     assert {name: [one["type"] for one in found] for name, found in filters.items() if "builder" in name} == {
         naming.event_trigger_name(event_type): [event_type] for event_type in EVENT_TYPES
@@ -38,9 +34,7 @@ def test_existing_stack_keeps_a_trigger_for_each_type():
 
 
 def test_commands_and_build_results_share_no_queue_with_invocations():
-    declared = environment(
-        **NEW_STACK | {"parserStartReply": "true", "schedulerUri": "http://scheduler.test"}
-    )
+    declared = environment(schedulerUri="http://scheduler.test")
 
     filters = list_filters(declared)
 
@@ -57,8 +51,7 @@ def test_commands_and_build_results_share_no_queue_with_invocations():
 def test_shared_triggers_keep_their_filters_when_other_keys_change():
     """A Trigger with another filter is replaced, and loses the events in its queue."""
     first, second = (
-        list_filters(environment(**NEW_STACK | keys))
-        for keys in ({}, {"parserStartReply": "true", "schedulerUri": "http://scheduler.test"})
+        list_filters(environment(**keys)) for keys in ({}, {"schedulerUri": "http://scheduler.test"})
     )
 
     assert {name: found[0] for name, found in first.items()} == {
@@ -69,10 +62,10 @@ def test_shared_triggers_keep_their_filters_when_other_keys_change():
 
 def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
     keys = {"outcomeCallbackUri": "http://backend.shop.svc:9000", "outcomeCallbackKey": "whsec_" + "B" * 32}
-    declared = environment(**NEW_STACK | keys)
+    declared = environment(**keys)
 
     responses = {"knative-lambda-responses": [{"type": name} for name in RESPONSES]}
-    assert list_filters(declared) == list_filters(environment(**NEW_STACK)) | responses
+    assert list_filters(declared) == list_filters(environment()) | responses
     triggers = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("Trigger").values()}
     assert sum(range(triggers["knative-lambda-responses"]["delivery"]["retry"])) > 600
     assert "delivery" not in triggers[naming.INVOCATIONS_TRIGGER]
@@ -85,22 +78,8 @@ def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
         parse(outcomeCallbackUri=keys["outcomeCallbackUri"])
 
 
-def test_consumer_and_dead_letter_service_know_the_defaults():
-    deployments = environment(defaults="v0.5", eventingDelivery="amqp").of_kind("Deployment").values()
-    pods = {each["metadata"]["name"]: each["spec"]["template"]["spec"] for each in deployments}
-
-    for name in ("knative-lambda-consumer", "knative-lambda-dlq-handler"):
-        assert {"name": "RELEASE_DEFAULTS", "value": "v0.5"} in pods[name]["containers"][0]["env"]
-
-
-def test_control_plane_knows_that_triggers_are_shared():
-    container = environment(**NEW_STACK).pod("service")["containers"][0]
-
-    assert read_service(variables(container, lambda _: "ns")).automation.delivery.eventing_shared_triggers
-
-
 def test_update_waits_for_every_trigger_and_binding():
-    declared = environment(**NEW_STACK, waitForReady="true")
+    declared = environment()
     objects = declared.of_kind("Trigger") | declared.of_kind("Binding")
 
     waits = {
@@ -110,11 +89,6 @@ def test_update_waits_for_every_trigger_and_binding():
     }
 
     assert waits == {"condition=Ready"}
-
-
-def test_local_environment_cannot_share_triggers():
-    with pytest.raises(SettingsError, match="eventingSharedTriggers is true, but the local environment"):
-        parse(environment="local", eventingSharedTriggers="true")
 
 
 @pytest.mark.parametrize(
@@ -134,11 +108,12 @@ def test_exchange_name_is_that_of_eventing_rabbitmq(namespace, broker, exchange)
     assert name_exchange(namespace, broker, UID) == exchange
 
 
-def test_only_new_stacks_stop_the_unused_parts_of_eventing():
-    existing, new = environment(), environment(**NEW_STACK)
-    (unchanged,), (minimal,) = (one.of_kind("KnativeEventing").values() for one in (existing, new))
+def test_unused_parts_of_eventing_are_stopped_by_default():
+    complete, new = environment(knativeEventingMinimal="false"), environment()
+    (unchanged,), (minimal,) = (one.of_kind("KnativeEventing").values() for one in (complete, new))
 
-    assert ("workloads" in unchanged["spec"], existing.of_kind("DeploymentPatch")) == (False, {})
+    assert not any("replicas" in item for item in unchanged["spec"]["workloads"])
+    assert complete.of_kind("DeploymentPatch") == {}
     assert [item["replicas"] for item in minimal["spec"]["workloads"] if "replicas" in item] == [0] * 7
     patches = new.of_kind("DeploymentPatch")
     assert {patch["metadata"]["name"]: patch["spec"] for patch in patches.values()} == {
