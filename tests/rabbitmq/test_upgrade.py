@@ -1,4 +1,4 @@
-"""Tests that the data and the queued messages of releases 0.4.0 and 0.5.0 survive an upgrade.
+"""Tests that the data of releases from 0.4.0 on, and the messages that they have queued, survive an upgrade.
 
 Each release runs its own control plane, consumer and dead-letter service, on the same folder and RabbitMQ.
 """
@@ -22,7 +22,7 @@ from tests.rabbitmq.delivery_modes import CALLBACK_KEY
 from tests.rabbitmq.senders import queue_depths
 from tests.rabbitmq.sinks import Sink, spawn
 from tests.rabbitmq.test_delivery_contract import CODE
-from tests.releases import ROOT, extract_release
+from tests.releases import PREVIOUS, ROOT, extract_release
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1800)  # It builds a dozen images, and starts the platform three times.
@@ -85,7 +85,7 @@ def start_release(rabbit, vhost, variables, as_consumer):
         yield start
 
 
-@pytest.mark.parametrize("commit", ["da19005a", "c83ff5be"])
+@pytest.mark.parametrize("commit", ["da19005a", "c83ff5be", PREVIOUS])
 def test_state_and_messages_survive_upgrade(
     commit, start_release, subscriber, publish, rabbit, vhost, tmp_path
 ):
@@ -134,7 +134,7 @@ def test_state_and_messages_survive_upgrade(
         expected = retried | backlog | queued
         eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected)
         eventually(lambda: count_held() == len(held))
-        upgrade.assert_preserved(state, new, EXPECTED_CHANGES)
+        upgrade.assert_preserved(state, new, (*EXPECTED_CHANGES, *upgrade.NEW_DEFAULTS))
         assert new.fetch_status("/functions/deleted/parser") == 404
 
         new.kn("tenant resume suspended")
@@ -147,8 +147,8 @@ def test_waiting_outcomes_and_bucket_owner_survive(
     start_release, subscriber, publish, rabbit, vhost, tmp_path
 ):
     (key_file := tmp_path / "outcome-key").write_text(CALLBACK_KEY)
-    settings = {"RELEASE_DEFAULTS": "v0.5", "OUTCOME_KEY_FILE": str(key_file)}
-    previous = upgrade.Release(extract_release("c83ff5be", tmp_path / "release"), tmp_path / "work")
+    settings = {"OUTCOME_KEY_FILE": str(key_file)}
+    previous = upgrade.Release(extract_release(PREVIOUS, tmp_path / "release"), tmp_path / "work")
     write_files(previous.work, {"parser/handler.py": "def handler(event): return 1"})
     blocks = [
         f"block-{number}" for number in range(60)
@@ -159,7 +159,10 @@ def test_waiting_outcomes_and_bucket_owner_survive(
         return {(body["tenant"], body["event"]["id"]) for body in subscriber.find_callbacks()}
 
     with reserve_port() as port:  # Nothing listens there, so the receiver has an outage.
-        unreachable = settings | {"OUTCOME_CALLBACK_URL": f"http://127.0.0.1:{port}/"}
+        unreachable = settings | {
+            "RELEASE_DEFAULTS": "v0.5",
+            "OUTCOME_CALLBACK_URL": f"http://127.0.0.1:{port}/",
+        }
         with start_release(replace(previous, variables=unreachable)) as old:
             for tenant in ("acme", "globex"):
                 old.kn(f"deploy parser --tenant {tenant}")

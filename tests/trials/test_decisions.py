@@ -20,7 +20,7 @@ from tests.automation.factories import dry
 from tests.automation.tables import cases
 
 NEW_CODE = b"def handler(event):\n    return 2\n"
-IMAGE = "registry.test/other:1"
+IMAGE = "registry.test/knative-lambda-tenants-local/tp1/other:1"
 OTHER_DIGEST = "sha256:" + "b" * 64
 GATE = json.dumps([{"name": "answers", "when": {"calls_differ_above": 1}}])
 SAME, DIFFERS = ("same", ""), ("differs", "total")
@@ -50,7 +50,7 @@ class ReplayTestWorld(World):
     async def change(self, **fields):
         """Build different code, and return the reply to the build's completion event."""
         self.put(NEW_CODE)
-        started = await self.send(self.function_deploy(source_prefix="global/parser/p1/", **fields))
+        started = await self.send(self.function_deploy(source_prefix="third-party/tp1/parser/p1/", **fields))
         return await self.send(self.build_complete(started, image_digest=OTHER_DIGEST))
 
     def end(self, verdict):
@@ -137,7 +137,7 @@ async def test_replay_test_requires_request_and_running_revision(world):
 async def test_promotion_requires_test_id_and_keeps_author(world):
     await world.begin()
     world.put(NEW_CODE)
-    event = world.function_deploy(source_prefix="global/parser/p1/", tries=True, id="wanted", canary=(10,))
+    event = world.function_deploy(source_prefix="third-party/tp1/parser/p1/", tries=True, id="wanted", canary=(10,))
     started = await world.send(
         dataclasses.replace(event, meta=dataclasses.replace(event.meta, sender=Sender(name="bo")))
     )

@@ -1,4 +1,4 @@
-"""Tests that the data of release 0.3.0 survives an upgrade, a rolling update, a downgrade and a restore.
+"""Tests that data survives an upgrade and a restore, and that the previous release runs beside this one.
 
 Each release runs its own local platform and CLI, on the same data folder.
 """
@@ -28,7 +28,7 @@ from kn_lambda.deployments import restoration
 from kn_lambda.errors import Exit
 from local.emulator.node import confinement
 from tests.kn_lambda.cli_helpers import write_files
-from tests.releases import ROOT, extract_release
+from tests.releases import PREVIOUS, ROOT, extract_release
 from tests.waiting import eventually
 
 pytestmark = [
@@ -84,6 +84,9 @@ OVER_QUOTA = {
 }
 VOLATILE = re.compile(r"(/builds (timestamp|duration)|/usage\S* (until|missing|complete)|age_seconds)$")
 """Values that depend on the time of the request."""
+REMOVED_KEYS = (r" deceivable: False became '\(missing\)'$",)
+NEW_DEFAULTS = (r"^ /tenants tenants quotas \S+ limit: None became",)
+"""What changes for a platform that did not have `defaults: v0.5`."""
 
 
 @dataclass(frozen=True)
@@ -286,7 +289,9 @@ def find_losses(before, after, path=""):
 def assert_preserved(state, release, expected_changes=()):
     eventually(
         lambda: list(find_losses(state, {path: release.get(path) for path in state})),
-        until=lambda losses: all(any(re.search(each, loss) for each in expected_changes) for loss in losses),
+        until=lambda losses: all(
+            any(re.search(each, loss) for each in (*REMOVED_KEYS, *expected_changes)) for loss in losses
+        ),
     )
 
 
@@ -330,8 +335,8 @@ def continue_work(new, token):
     assert new.list_revisions() == revisions
 
 
-def use_new_features(new):
-    """Store what 0.3.0 does not know. Returns an expired token."""
+def add_state(new):
+    """Store data with this release. Returns an expired token."""
     write_files(
         new.work, {"fresh/handler.py": HANDLER, "fresh/function.yaml": "spec: {retries: {attempts: 2}}"}
     )
@@ -364,7 +369,7 @@ def run_side_by_side(old, new, expired_token):
 
 
 def restore_backup(current, state):
-    """Replace the storage with the backup of 0.3.0, and apply its records as `env restore --from` does."""
+    """Replace the storage with the old backup, and apply its records as `env restore --from` does."""
     for name in ("buckets", "state"):
         shutil.rmtree(current.data / name)
     shutil.copytree(current.work / "saved-state", current.data / "state")
@@ -381,24 +386,44 @@ def restore_backup(current, state):
         new.wait_for_response("plain", "recorded")
 
 
-def test_state_of_previous_release_survives_upgrade(tmp_path):
-    """This is a single scenario, because creating the state takes most of the time."""
-    previous = Release(extract_release("87cda612", tmp_path / "release"), tmp_path / "work")
-    current = replace(previous, code=ROOT)
-    with previous.start() as old:
+def save_state(release):
+    """Create the state and its backup. Returns the API's responses and a tenant's token."""
+    with release.start() as old:
         token = create_state(old)
-    with previous.start() as old:  # After a restart, no logs or usage are only in memory.
+    with release.start() as old:  # After a restart, no logs or usage are only in memory.
         old.run_python(DRIVER, "back_up", old.data)
         state = read_state(old, "/functions/acme/plain/trial")
-    shutil.copytree(previous.data / "state", previous.work / "saved-state")  # a bucket in a cluster
+    shutil.copytree(release.data / "state", release.work / "saved-state")  # a bucket in a cluster
     assert "received" in str(state["/functions/acme/worker/logs"])
     assert all(response for path, response in state.items() if path.startswith("/builds/"))
     assert state[f"/functions/globex/{RENAMED}"]["renamed_to"]
+    return state, token
+
+
+def test_data_folder_and_backup_of_0_3_0_open(tmp_path):
+    old = Release(extract_release("87cda612", tmp_path / "release"), tmp_path / "work")
+    current = replace(old, code=ROOT)
+    state, token = save_state(old)
+
+    with current.start() as new:
+        assert_preserved(state, new, NEW_DEFAULTS)
+        continue_work(new, token)
+
+    restore_backup(current, state)
+
+
+def test_state_of_previous_release_survives_upgrade_and_downgrade(tmp_path):
+    """This is a single scenario, because creating the state takes most of the time."""
+    previous = Release(extract_release(PREVIOUS, tmp_path / "release"), tmp_path / "work")
+    stack_file = previous.code / "stacks/Pulumi.local.yaml"
+    stack_file.write_text(stack_file.read_text().replace("config:\n", "config:\n  defaults: v0.5\n", 1))
+    current = replace(previous, code=ROOT)
+    state, token = save_state(previous)
 
     with current.start() as new:
         assert_preserved(state, new)
         continue_work(new, token)
-        expired_token = use_new_features(new)
+        expired_token = add_state(new)
         with reserve_port() as port, previous.start("run_replica", str(port)) as old:
             run_side_by_side(old, new, expired_token)
         revisions = new.list_revisions()
