@@ -40,7 +40,8 @@ def test_operators_serve_documented_versions():
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
 def test_documented_capacity_matches_manifests(name: str, delivery: str) -> None:
     declared = environment(name, eventingDelivery=delivery)
-    inputs = [declared.inputs(resource) for resource in declared.requests]
+    owned = [name for name, request in declared.requests.items() if not request.type.endswith("Patch")]
+    inputs = [declared.inputs(name) for name in owned]
     manifests = [manifest for manifest in inputs if "apiVersion" in manifest]
     pods = pod_requests(manifests)
     total = sum(pods, ZERO)

@@ -265,7 +265,11 @@ def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
         "phase": "ready",
         "secrets": [f"{SECRET}/USED"],
     }
-    server.handler = lambda request: page("functions", [function])
+    used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
+    details = {"phase": "ready", "configuration": used, "revisions": [{"revision": 1, "configuration": used}]}
+    server.handler = lambda request: (
+        json_response(revision=1, **details) if "/hello" in request.target else page("functions", [function])
+    )
 
     def run(line, value=b"x"):
         namespace = "" if "--namespace" in line else f" --namespace {local_api.namespace}"

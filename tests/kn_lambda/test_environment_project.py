@@ -134,15 +134,11 @@ def test_pulumi_reports_the_programs_configuration_errors(tmp_path):
 
 
 @pytest.mark.parametrize("stack", ["dev", "stg", "prd"])
-def test_only_new_projects_have_the_current_defaults(tmp_path, stack):
+def test_only_new_projects_name_the_rabbitmq_image(tmp_path, stack):
     environment_project.write_project(tmp_path)
     new, shipped = (
         yaml.safe_load((folder / "stacks" / f"Pulumi.{stack}.yaml").read_text())["config"]
         for folder in (tmp_path, ROOT)
     )
-    assert "knative-lambda:defaults" not in shipped
-    assert new == {
-        **shipped,
-        "knative-lambda:defaults": "v0.5",
-        "knative-lambda:rabbitmqImage": NEW_RABBITMQ_IMAGE,
-    }
+    assert "knative-lambda:rabbitmqImage" not in shipped
+    assert new == {**shipped, "knative-lambda:rabbitmqImage": NEW_RABBITMQ_IMAGE}
