@@ -6,7 +6,6 @@ No other controller of Flux runs, so a requested reconciliation is only an annot
 import asyncio
 import contextlib
 import json
-import os
 import shutil
 import subprocess
 import uuid
@@ -19,12 +18,11 @@ from components.gitops import Gitops, GitopsArgs
 from components.manifests import flux
 from components.manifests.flux import BUILD, LIFECYCLE, SECURITY
 from engine import Engine, FileBackend, StackRef
-from kn_lambda.config import local_platforms
-from kn_lambda.config.settings import state_folder
 from local.processes import Session
 from tests.automation import factories
 from tests.automation.outbox.test_sent_events import BUILT, FAILED, Emission, observe, pending
 from tests.cluster.server import Server, path_of
+from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.infrastructure.flux import build_notification_controller
 from tests.kn_lambda.cli_helpers import isolate_home
@@ -187,7 +185,7 @@ async def test_cli_deployment_and_deletion_reconcile(receivers, consumer, tmp_pa
     kn, deployment_events = Terminal(capsys), {flux.GENERIC: 2, flux.CDEVENTS: 3}[receivers.type]
     try:
         await session.start()
-        with local_platforms.advertise(tmp_path, state_folder(os.environ)):
+        with make_discoverable(tmp_path):
             with receivers.expect_reconciliation(BUILD, LIFECYCLE):
                 await kn("deploy hello")
                 await asyncio.to_thread(wait_for_deliveries, consumer, deployment_events)

@@ -7,7 +7,6 @@ function share one. This platform has tracing and a scheduler; the demo tests co
 import asyncio
 import itertools
 import json
-import os
 import uuid
 from pathlib import Path
 
@@ -16,8 +15,6 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from kn_lambda.config import local_platforms
-from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import Exit
 from local.client import Client, selector
 from local.deploy import TENANT, Deployment, Example
@@ -25,6 +22,7 @@ from local.emulator.http_server import HttpServer
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
+from tests.discovery import make_discoverable
 from tests.kn_lambda.cli_helpers import containing, isolate_home, run_command_line
 from tests.service.otlp import Collector
 from tests.waiting import eventually_async
@@ -143,7 +141,7 @@ class Terminal:
 def kn(session, tmp_path, monkeypatch, capsys):
     """A terminal with an empty folder and home, which finds the platform as it does after `make run`."""
     isolate_home(monkeypatch, tmp_path, tmp_path)
-    with local_platforms.advertise(session.data.parent, state_folder(os.environ)):
+    with make_discoverable(session.data.parent):
         yield Terminal(capsys)
 
 

@@ -12,9 +12,8 @@ import uuid
 
 import pytest
 
-from kn_lambda.config import local_platforms
-from kn_lambda.config.settings import state_folder
 from tests import salts
+from tests.discovery import make_discoverable
 from tests.kn_lambda.cli_helpers import ROOT, isolate_home, run_command_line, write_files
 from tests.pulumi_resource.stacks import ENGINE, Stack
 from tests.waiting import eventually
@@ -81,7 +80,7 @@ def tenant(platform, home, monkeypatch):
     # Otherwise a child process would prefer the platform that a developer started in this checkout.
     (home / ".local").mkdir(exist_ok=True)
     (home / ".local/run").symlink_to(platform / "run")
-    with local_platforms.advertise(platform, state_folder(os.environ)):
+    with make_discoverable(platform):
         yield name
 
 

@@ -66,6 +66,14 @@ def test_pending_deletion_of_the_same_resource_keeps_the_function(stack, kn, ten
     assert names(kn, tenant) == ["shop"]
 
 
+def test_misnamed_tenant_variable_deploys_nothing(stack, monkeypatch):
+    stack.write(SHOP.format(""))
+    with monkeypatch.context() as patch:
+        patch.setenv("KN_LAMBDA_THIRD_PARTY", "other")
+        assert "did you mean KN_LAMBDA_TENANT?" in stack.run("up", fails=True)
+    assert list(stack.functions()) == []
+
+
 def test_default_tenant_replaces_nothing(stack, kn, tenant, monkeypatch):
     stack.write(SHOP.format(""))
     stack.run("up")

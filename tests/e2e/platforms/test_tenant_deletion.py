@@ -15,12 +15,11 @@ import pytest
 import kn_lambda
 from automation.concurrency.documents import decode
 from components import naming
-from kn_lambda.config import local_platforms
-from kn_lambda.config.settings import state_folder
 from kn_lambda.errors import Exit
 from local.api_tokens import tokens_file
 from local.client import Client
 from local.processes import Session
+from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.kn_lambda.cli_helpers import isolate_home
 from tests.waiting import eventually_async
@@ -100,7 +99,7 @@ async def session(tmp_path, monkeypatch):
     session = Session(data=tmp_path / "run", cache=tmp_path / "cache", dead_letter_api=True)
     try:
         await session.start()
-        with local_platforms.advertise(tmp_path, state_folder(os.environ)):
+        with make_discoverable(tmp_path):
             yield session
     finally:
         await session.stop()

@@ -2,19 +2,17 @@
 
 import contextlib
 import json
-import os
 from pathlib import Path
 
 import pytest
 from rich.console import Console
 
-from kn_lambda.config import local_platforms
-from kn_lambda.config.settings import state_folder
 from local import events_example, stack_configuration
 from local.client import Client
 from local.deploy import Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
+from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.kn_lambda.cli_helpers import isolate_home
 from tests.waiting import eventually_async
@@ -46,7 +44,7 @@ async def platform(work, **keys):
     session = Session(data=work / "run", cache=work / "cache", configuration=stack_configuration.load(keys))
     try:
         await session.start()
-        with local_platforms.advertise(work, state_folder(os.environ)):
+        with make_discoverable(work):
             yield session
     finally:
         await session.stop()
