@@ -16,6 +16,9 @@ from tests.waiting import eventually
 
 Manifest = dict[str, Any]
 
+WITHOUT_PODS = {"serviceImageBuild": "false", "waitForReady": "false", "knativeEventingMinimal": "false"}
+"""Stack keys for a cluster that runs neither pods nor operators, so that an update waits for none."""
+
 USES_DEV_NAMESPACES = pytest.mark.xdist_group("dev-namespaces")
 """Marks tests that use the default namespaces of the environment `dev`. They run one at a time."""
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.server import USES_DEV_NAMESPACES, Server
+from tests.cluster.server import USES_DEV_NAMESPACES, WITHOUT_PODS, Server
 from tests.on_the_path import needs
 
 ROOT = Path(__file__).parents[2]
@@ -101,10 +101,11 @@ def identities(exported: str) -> list[str]:
 
 
 def golden() -> list[str]:
-    """The golden list without what is in AWS, which this environment has elsewhere."""
+    """The golden list without what is in AWS, and without what WITHOUT_PODS omits."""
     parts = ("aws:", "knative-lambda:components:Bucket", "knative-lambda:components:Repository")
     rows = GOLDEN.read_text().splitlines()
-    return [row for row in rows if not row.split()[1].startswith(parts)]
+    absent = ("platform-image", "platform-roles", "platform-backing-knative-mt-broker")
+    return [row for row in rows if not (row.split()[1].startswith(parts) or row.startswith(absent))]
 
 
 STORAGE = "platform-access-storage  kubernetes:core/v1:Secret  in platform-access"
@@ -113,6 +114,8 @@ STORAGE = "platform-access-storage  kubernetes:core/v1:Secret  in platform-acces
 ELSEWHERE = {
     "storageAccessKeyId": "key",
     "storageEndpoint": "http://minio.storage.svc:9000",
+    "storageExpiry": "false",
+    **WITHOUT_PODS,
     "registryAddress": "registry.test",
     "allowedRegistries": "registry.test,ghcr.io/osscontainertools",
     "tlsAuthorityNamespace": "default",

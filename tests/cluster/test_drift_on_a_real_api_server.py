@@ -55,7 +55,7 @@ async def automation(
     if request.param == AUTOMATION_API:  # The namespace's Role has only the verbs of the embedded engine.
         settings = dataclasses.replace(settings, engine=AUTOMATION_API, kubeconfig=server.kubeconfig)
     instance = create_automation(settings, MemoryStore(settings.context_bucket))
-    image = "registry.test/ours@sha256:" + "1" * 64
+    image = "registry.test/knative-lambda-tenants-dev/tp1/ours@sha256:" + "1" * 64
     environment = Configuration(env=(("MODE", "calm"),), min_scale=1)
     await instance.handle(
         FunctionDeploy(meta=meta("d1"), function=FUNCTION, image=image, configuration=environment)

@@ -35,7 +35,6 @@ from tests.components.eks_account import CLUSTER, REGION, connect, list_names, r
 from tests.components.pulumi_mocks import ROOT
 from tests.contract.plugin import Servicer, serve_plugin
 from tests.on_the_path import needs
-from tests.releases import extract_release
 
 pytestmark = [
     pytest.mark.cluster,
@@ -243,18 +242,16 @@ def test_example_composes_a_cluster_the_platform_and_a_function(
 
 
 @needs_pulumi
-@pytest.mark.parametrize("creator", ["da19005a", "HEAD"])
-def test_oidc_provider_survives_destroy_and_is_reused(creator, shell, oidc_provider, tmp_path):
+def test_oidc_provider_survives_destroy_and_is_reused(shell, oidc_provider, tmp_path):
     iam = connect("iam")
     iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=oidc_provider)
-    source = ROOT if creator == "HEAD" else extract_release(creator, tmp_path / "release")
     (project := tmp_path / "project").mkdir()
     (project / "Pulumi.yaml").write_text("name: roles\nruntime: python\n")
     (project / "__main__.py").write_text(
         "from engine.tests.aws.environments import environment_program\nenvironment_program('dev')()\n"
     )
     up = "pulumi up --yes --skip-preview"
-    shell(project, f"pulumi stack init dev; pulumi config set aws:region {REGION}; PYTHONPATH={source} {up}")
+    shell(project, f"pulumi stack init dev; pulumi config set aws:region {REGION}; PYTHONPATH={ROOT} {up}")
     (provider,) = iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]
     identity, tags = {"OpenIDConnectProviderArn": provider["Arn"]}, [{"Key": "owner", "Value": "cluster"}]
     iam.tag_open_id_connect_provider(Tags=tags, **identity)

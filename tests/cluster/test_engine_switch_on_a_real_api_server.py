@@ -113,7 +113,7 @@ async def deploy(automation: Automation, number: int, **options: Any) -> None:
         schedules=(Schedule(name="nightly", cron=f"0 {number} * * *"),),
         public=Public(),
     )
-    image = f"registry.test/knative-lambdas@sha256:{str(number) * 64}"
+    image = f"registry.test/knative-lambda-tenants-dev/shop/cart@sha256:{str(number) * 64}"
     event = FunctionDeploy(
         meta=create_meta(), function=FUNCTION, image=image, configuration=configuration, **options
     )

@@ -17,13 +17,14 @@ from engine import Engine, FileBackend, StackRef
 from engine.aws import AwsProviders
 from engine.aws.config import SERVICES
 from engine.kubernetes import KubernetesProviders
-from tests.cluster.server import Server
+from tests.cluster.server import WITHOUT_PODS, Server
 
 REGION, ACCOUNT = "eu-west-1", "123456789012"
 NAMESPACE = f"aws-{uuid.uuid4().hex[:8]}"
 ACCOUNTS = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts"
 GIVEN = {
     "environment": "prd",
+    **WITHOUT_PODS,
     "namespace": NAMESPACE,
     "rabbitmqNamespace": f"rabbitmq-{NAMESPACE}",
     "tlsAuthorityNamespace": "default",

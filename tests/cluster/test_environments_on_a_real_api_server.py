@@ -10,11 +10,11 @@ import pytest
 
 from components.platform import Platform
 from components.settings import PlatformSettings
-from engine import Engine, FileBackend, StackRef
+from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, function_objects
 from tests.cluster.secrets_operator import fake_secrets_operator
-from tests.cluster.server import Server, declared_objects, rejection_message
+from tests.cluster.server import WITHOUT_PODS, Server, declared_objects, rejection_message
 from tests.waiting import eventually
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
@@ -23,6 +23,8 @@ BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindi
 
 ELSEWHERE = {
     "storageEndpoint": "http://minio.storage.svc:9000",
+    "storageExpiry": "false",
+    **WITHOUT_PODS,
     "registryAddress": REGISTRIES[0],
     "allowedRegistries": ",".join(REGISTRIES),
     "buildExecutorImage": f"{REGISTRIES[0]}/kaniko:1",
@@ -124,16 +126,27 @@ def test_external_secrets_replace_secrets(server: Server, environment: Environme
         server.accepts(manifest)
     kinds = [manifest["kind"] for manifest in objects]
     assert kinds.count("ExternalSecret") == 7
-    assert "Secret" not in kinds
+    secrets = [manifest["metadata"]["name"] for manifest in objects if manifest["kind"] == "Secret"]
+    assert secrets == ["knative-lambda-api-tokens"]
 
 
-def test_amqp_delivery_omits_knative_eventing(server: Server, environment: Environment) -> None:
-    environment.up(eventingDelivery="amqp")
-    objects = declared_objects(environment.state, environment.stack)
-    environment.up()
-
-    for manifest in objects:
+def test_switches_to_triggers_and_back(server: Server, environment: Environment) -> None:
+    environment.up(eventingSwitch="true")
+    environment.up(eventingSwitch="true", eventingDelivery="triggers")
+    environment.up(eventingDelivery="triggers")
+    for manifest in declared_objects(environment.state, environment.stack):
         server.accepts(manifest)
+
+    with pytest.raises(UpdateFailed, match="set eventingSwitch to true"):
+        environment.up()
+
+    environment.up(eventingSwitch="true")
+    assert environment.up()["delete"]
+
+
+def test_amqp_delivery_omits_knative_eventing(environment: Environment) -> None:
+    objects = declared_objects(environment.state, environment.stack)
+
     eventing = ("eventing.knative.dev/", "sources.knative.dev/")
     assert [one["kind"] for one in objects if one["apiVersion"].startswith(eventing)] == []
     assert "KnativeEventing" not in {one["kind"] for one in objects}
@@ -173,7 +186,7 @@ def test_destroy_leaves_nothing(server: Server, environment: Environment) -> Non
     """Also recreate the environment, because the other tests need it."""
     namespace = environment.namespace
     left = [f"/api/v1/namespaces/{namespace}"]
-    left += [f"/api/v1/namespaces/{made}-{environment.own}" for made in ("rabbitmq", "serving", "eventing")]
+    left += [f"/api/v1/namespaces/{made}-{environment.own}" for made in ("rabbitmq", "serving")]
     left += [f"/apis/cert-manager.io/v1/clusterissuers/{namespace}"]
     left += [
         f"{path}/{namespace}-{name}"

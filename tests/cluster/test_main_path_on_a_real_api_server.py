@@ -36,9 +36,10 @@ from components import naming
 from components.settings.functions import FunctionSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
+from tests.automation.factories import verified
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
-from tests.cluster.server import USES_DEV_NAMESPACES, Server, declared_objects
+from tests.cluster.server import USES_DEV_NAMESPACES, WITHOUT_PODS, Server, declared_objects
 from tests.on_the_path import needs
 
 pytestmark = USES_DEV_NAMESPACES
@@ -95,6 +96,8 @@ def environment(real_kubeconfig: str, cluster: Cluster, tmp_path_factory: pytest
             "knative-lambda:environment": "dev",
             "knative-lambda:engine": functions_by,
             "knative-lambda:storageEndpoint": "http://minio.storage.svc:9000",
+            "knative-lambda:storageExpiry": "false",
+            **{f"knative-lambda:{key}": value for key, value in WITHOUT_PODS.items()},
             "knative-lambda:registryAddress": "registry.test",
             # These are cluster singletons, and other tests share this cluster.
             "knative-lambda:knativeManaged": "false",
@@ -125,7 +128,7 @@ async def automation(
     )
     store = MemoryStore(settings.context_bucket)
     code = b"def handler(event):\n    return {}\n"
-    store.objects[settings.source_bucket, "global/parser/p1/parser.py"] = code
+    store.objects[settings.source_bucket, f"{naming.own_source_prefix('tp1', 'p1')}parser.py"] = code
     automation = create_automation(settings, store)
     yield automation
     await automation.close(10)
@@ -202,7 +205,7 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
         job_name=str(started.fields["job_name"]),
         build_id=str(started.fields["build_id"]),
     )
-    assert (await send(done)).status == "service_created"
+    assert (await send(verified(done))).status == "service_created"
     for plural in ("services", "triggers", "configmaps", "serviceaccounts"):
         assert len(cluster.of_function(plural)) == 1, plural
     declared = declared_objects(
@@ -248,7 +251,7 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
     await set_public(42, None)
     assert (cluster.of_function("domainmappings"), cluster.image()) == ([], built)
 
-    other = "registry.test/other@sha256:" + "b" * 64
+    other = "registry.test/knative-lambda-tenants-dev/tp1/other@sha256:" + "b" * 64
     changed = FunctionDeploy(meta=meta(5), function=FUNCTION, image=other, specified_fields=frozenset())
     assert (await send(changed)).status == "service_created"
     assert cluster.image() == other

@@ -67,6 +67,7 @@ class Project:
             "environment": "dev",
             "registryAddress": "localhost:5001",
             "storageEndpoint": "http://127.0.0.1:9",
+            "storageExpiry": "false",
             "observabilityEnabled": "false",
             "operatorsMirror": str(self._mirror),
         }
@@ -116,7 +117,7 @@ def publish_next_release(project, mirror, edit=lambda manifest: None):
 
 
 def test_installs_and_removes_environment(project, empty_cluster):
-    project.configure(operators="all", waitForReady="true", knativeIssuer="public")
+    project.configure(operators="all", knativeIssuer="public")
     before = project.diagnose()
     assert list_remedies(before) == []
     assert sum("will be installed" in finding["found"] for finding in before) == len(INSTALLABLE)

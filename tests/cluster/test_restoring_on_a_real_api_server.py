@@ -5,6 +5,7 @@ import datetime
 import json
 import uuid
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,7 @@ from engine.kubernetes import KubernetesProviders
 from engine.options import Options
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
-from tests.cluster.server import Server
+from tests.cluster.server import WITHOUT_PODS, Server
 from tests.waiting import eventually
 
 FUNCTION = FunctionId("tp1", "restored")
@@ -42,6 +43,8 @@ def environment(
             "namespace": f"lost-{suffix}",
             "rabbitmqNamespace": f"rabbitmq-{suffix}",
             "storageEndpoint": "http://minio.storage.svc:9000",
+            "storageExpiry": "false",
+            **WITHOUT_PODS,
             "registryAddress": "registry.test",
             "knativeManaged": "false",
             "tlsEnabled": "false",
@@ -87,13 +90,14 @@ async def test_restores_functions_after_namespace_deletion(
     namespace, up = environment
     store = MemoryStore(naming.context_bucket("dev"))
     code = b"def handler(event):\n    return {}\n"
-    store.objects[naming.source_bucket("dev"), "global/parser/restored/parser.py"] = code
+    folder = naming.own_source_prefix(FUNCTION.third_party_id, FUNCTION.parser_id)
+    store.objects[naming.source_bucket("dev"), f"{folder}parser.py"] = code
     before = await asyncio.to_thread(replica, server, namespace, store, tmp_path)
     started = await before.handle(BuildStart(meta=meta("e1"), function=FUNCTION))
     image, job = started.fields["image_uri"], started.fields["job_name"]
     await before.handle(
         BuildComplete(
-            meta=meta("e2"),
+            meta=replace(meta("e2"), is_verified_result=True),
             function=FUNCTION,
             image_uri=str(image),
             image_digest="sha256:" + "1" * 64,

@@ -1,4 +1,4 @@
-"""Tests for upgrading an environment when webhooks reject changes to immutable fields.
+"""Tests for updating an environment when webhooks reject changes to immutable fields.
 
 Admission policies generated from IMMUTABLE replace the webhooks.
 """
@@ -6,31 +6,37 @@ Admission policies generated from IMMUTABLE replace the webhooks.
 import contextlib
 import functools
 import itertools
-import json
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from unittest import mock
 
 import pytest
 
-from components import kubernetes_objects
-from components.immutable_fields import IMMUTABLE
+from components.immutable_fields import IMMUTABLE, kind_of
 from components.platform import Platform
 from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.secrets_operator import fake_secrets_operator
-from tests.cluster.server import Manifest, RequestRejected, Server, collection_of, path_of, plural_of
+from tests.cluster.server import (
+    WITHOUT_PODS,
+    Manifest,
+    RequestRejected,
+    Server,
+    collection_of,
+    declared_objects,
+    path_of,
+    plural_of,
+)
 from tests.waiting import eventually
-
-MADE = Path(__file__).parents[1] / "components" / "golden" / "made"
 
 PROBE, AT_WORK = "probe", "the stand-in is at work"
 
 SETTINGS = {
     "environment": "dev",
     "storageEndpoint": "http://minio.storage.svc:9000",
+    "storageExpiry": "false",
+    **WITHOUT_PODS,
     "registryAddress": "registry.test",
     "knativeManaged": "false",
     "tlsEnabled": "false",
@@ -135,62 +141,27 @@ def up(
     engine.destroy(stack, config=config)
 
 
-@pytest.mark.parametrize("commit", ["45d6c23", "e2de68c"])
-def test_upgrades_earlier_version_and_adds_secret_store(
+def test_adds_secret_store(
     server: Server,
     namespace: str,
     nothing_changes_that_cannot: None,
     up: Callable[..., dict[str, int]],
     secrets_operator: None,
-    commit: str,
+    tmp_path: Path,
 ) -> None:
-    manifests = manifests_of_commit(commit, namespace)
-    with declared_as(manifests):
-        up()
-    for manifest in {one["kind"]: one for one in manifests.values()}.values():
+    up()
+    objects = declared_objects(tmp_path, StackRef("knative-lambda", "dev"))
+    manifests = {one["kind"]: one for one in objects if kind_of(one) in IMMUTABLE}
+    for manifest in manifests.values():
         eventually(functools.partial(policy_is_active, server, manifest))
-    broker = path_of(manifests["platform-eventing-broker"])
+    broker = path_of(manifests["Broker"])
     with pytest.raises(RequestRejected, match="Immutable fields changed"):
         server.merge(f"{broker}?dryRun=All", {"spec": {"delivery": {"retry": 4}}})
 
-    assert up().keys() <= {"same", "update"}
-    assert up(secretsStore="vault")["replace"] == 1
-    with pytest.raises(UpdateFailed, match="cannot change in place"):
-        up(deadLetterUri="http://letters.test")
-
-
-def test_resumes_upgrade_interrupted_by_webhook(
-    server: Server, namespace: str, nothing_changes_that_cannot: None, up: Callable[..., dict[str, int]]
-) -> None:
-    """Commit 45d6c23 left older environments half upgraded, with the rejected Broker in state."""
-    manifests = manifests_of_commit("e2de68c", namespace)
-    with declared_as(manifests):
-        up()
-    eventually(functools.partial(policy_is_active, server, manifests["platform-eventing-broker"]))
-    with (
-        mock.patch.object(kubernetes_objects, "immutability", return_value=None),
-        pytest.raises(UpdateFailed),
-    ):
-        up()
-
-    assert up().keys() <= {"same", "update"}
     assert up().keys() == {"same"}
-
-
-def manifests_of_commit(commit: str, namespace: str) -> dict[str, Manifest]:
-    """Return the objects of the kinds in IMMUTABLE that a commit declared, by resource."""
-    text = (MADE / f"{commit}.json").read_text().replace('"knative-lambda-dev"', f'"{namespace}"')
-    return dict(json.loads(text.replace('"rabbitmq-dev"', f'"rabbitmq-{namespace}"')))
-
-
-def declared_as(manifests: dict[str, Manifest]) -> contextlib.AbstractContextManager[object]:
-    """Make the program declare these manifests instead of its own."""
-    now = kubernetes_objects.kubernetes_object
-    return mock.patch.object(
-        kubernetes_objects,
-        "kubernetes_object",
-        lambda name, manifest, opts: now(name, manifests.get(name, manifest), opts),
-    )
+    assert up(secretsStore="vault")["replace"] == 1
+    with pytest.raises(UpdateFailed, match="deadLetterUri has changed"):
+        up(deadLetterUri="http://letters.test")
 
 
 def test_first_update_with_secret_store_succeeds(

@@ -9,9 +9,9 @@ from tests.kn_lambda.cli_helpers import ROOT, CliResult, write_files
 UV = Path(sys.executable).with_name("uv")
 
 
-def build_wheel(folder):
+def build_wheel(folder, source=ROOT):
     build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(folder)]
-    subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
+    subprocess.run(build, cwd=source, check=True, capture_output=True)
     (wheel,) = folder.glob("*.whl")
     return wheel
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from components.knative_versions import PINNED_VERSION, load_releases
-from components.settings.delivery import DeliverySettings
+from components.settings.delivery import EVENT_TYPES
 from tests.knative.releases import EVENTING_RABBITMQ_FOLDER
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.waiting import eventually
@@ -143,7 +143,7 @@ def test_each_event_type_is_bound_to_the_queue_of_a_trigger(installation, empty_
             )
             types.add(spec["arguments"]["type"])
     assert by_owner["Broker"] == by_owner["Trigger"]
-    assert types == set(DeliverySettings(parser_start_reply=False).event_types)
+    assert types == set(EVENT_TYPES)
 
 
 def test_base_images_arrive_through_the_registry_proxy(workstation, workflow):

@@ -8,14 +8,14 @@ from pathlib import Path
 from typing import Any
 
 from kn_common.kubernetes_client.kubeconfig import Source, active_context
-from tests.kn_lambda.installation import Installed, build_wheel
+from tests.kn_lambda.installation import ROOT, UV, Installed, build_wheel
 
 
 class Workstation:
     """Runs `kn-lambda`. pytest shows each command and its output if the test fails, or with `-s`."""
 
-    def __init__(self, home: Path, kubeconfig: Path) -> None:
-        installed = Installed(home, str(build_wheel(home / "dist")))
+    def __init__(self, home: Path, kubeconfig: Path, source: Path = ROOT) -> None:
+        installed = Installed(home, str(build_wheel(home / "dist", source)))
         # Provide the dependencies of the `platform` extra, as pinned in this environment.
         (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
         self.home, self._programs = home, installed.packages.parents[2] / "bin"
@@ -26,6 +26,13 @@ class Workstation:
         flags = [f"--config={key}={value}" for key, value in keys.items()]
         context = active_context(Source(self._env["KUBECONFIG"]))
         return self.run("env", "up", "--yes", f"--kube-context={context}", *flags, *arguments)
+
+    def upgrade(self) -> None:
+        """Replace the package with that of this checkout."""
+        wheel = build_wheel(self.home / "new-dist")
+        subprocess.run(
+            [UV, "pip", "install", "--quiet", "--python", self._programs / "python", wheel], check=True
+        )
 
     def run(self, *arguments: str, check: bool = True) -> str:
         """Run a command in the project's folder if it exists. Return all its output."""

@@ -108,7 +108,7 @@ def programs(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def names(server: Server, images: Images, request: pytest.FixtureRequest) -> Iterator[None]:
     """Ensures that pods can resolve Services by name."""
     if server.exists("/api/v1/namespaces/kube-system/services/kube-dns"):
@@ -125,6 +125,7 @@ Make = Callable[..., AbstractContextManager[Environment]]
 def make(
     server: Server,
     images: Images,
+    names: None,
     storage: Storage,
     registries: Registries,
     real_kubeconfig: str,
@@ -177,9 +178,9 @@ def private_registry(images: Images, tmp_path_factory: pytest.TempPathFactory) -
 
 
 @pytest.fixture(scope="module")
-def isolated(make: Make, private_registry: PrivateRegistry, names: None) -> Iterator[Environment]:
-    """An environment with `tenantIsolation`. Its pods reach the control plane by name."""
-    with make(tenantIsolation="true", **private_registry.stack_keys(REGISTRY)) as environment:
+def isolated(make: Make, private_registry: PrivateRegistry) -> Iterator[Environment]:
+    """An environment whose registry requires credentials, so that its builds are isolated too."""
+    with make(**private_registry.stack_keys(REGISTRY)) as environment:
         yield environment
 
 
@@ -236,9 +237,11 @@ def settings(images: Images, storage: str, relay: str, registries: Registries) -
         "buildNpmRegistryUrl": registries.mirror("nodejs"),
         "buildGoProxy": registries.mirror("go"),
         "storageEndpoint": storage,
+        "storageExpiry": "false",
         "storageAccessKeyId": KEY["aws_access_key_id"],
         "brokerUri": relay,
         # Their operators are not installed, and nothing waits for their resources.
+        "waitForReady": "false",
         "deadLetterUri": f"{relay}{DEAD_LETTERS}",
         "rabbitmqManaged": "false",
         "rabbitmqNamespace": namespace,

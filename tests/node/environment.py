@@ -40,9 +40,9 @@ class Environment:
         """Upload a function's files to the source bucket. `parser_py` means parser.py."""
         self.put_files(parser, {name.replace("_", "."): text for name, text in files.items()})
 
-    def put_files(self, parser: str, files: Mapping[str, str], tenant: str = "") -> None:
-        """Upload a function's files, by path, to the shared location or to a tenant's own."""
-        folder = naming.own_source_prefix(tenant, parser) if tenant else naming.source_prefix(parser)
+    def put_files(self, parser: str, files: Mapping[str, str], tenant: str = "tp") -> None:
+        """Upload a function's files, by path, to its tenant's location."""
+        folder = naming.own_source_prefix(tenant, parser)
         for path, text in files.items():
             key = folder + path
             self.storage.put_object(Bucket=self.buckets.source, Key=key, Body=text.encode())

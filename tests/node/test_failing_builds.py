@@ -109,7 +109,7 @@ FAILURES = {
 def start_failing_build(environment: Environment, name: str) -> dict[str, Any]:
     """Start a failing build for the tenant and function of this name, and return the response."""
     failure = FAILURES[name]
-    environment.put_files(name, failure.files)
+    environment.put_files(name, failure.files, name)
     started = (
         start_queued_build(environment, name)
         if failure.waiting
@@ -122,7 +122,7 @@ def start_failing_build(environment: Environment, name: str) -> dict[str, Any]:
 
 def start_queued_build(environment: Environment, name: str) -> dict[str, Any]:
     """Queue a build behind another one, patch its pod template, then cancel the other one."""
-    environment.put_files(f"{name}-before", SLOW)
+    environment.put_files(f"{name}-before", SLOW, name)
     before = environment.send("build.start", f"{name}-before", name)
     started = environment.send("build.start", name, name)
     job = f"/apis/batch/v1/namespaces/{environment.namespace}/jobs/{started['job_name']}"
@@ -233,7 +233,7 @@ def test_failed_build_reports_its_reason(
 
 
 def test_throttled_push_is_retried(environment: Environment, registry: tuple[Proxy, str]) -> None:
-    environment.put_files("throttled", CODE)
+    environment.put_files("throttled", CODE, "throttled")
     started = environment.send("build.start", "throttled", "throttled")
     reported = eventually(lambda: environment.reported("build.complete", "throttled"), seconds=120)
 
@@ -251,7 +251,7 @@ def test_throttled_push_is_retried(environment: Environment, registry: tuple[Pro
 def test_log_streams_until_build_is_cancelled(
     environment: Environment,
 ) -> None:
-    environment.put_files("cancelled", SLOW)
+    environment.put_files("cancelled", SLOW, "cancelled")
     build = environment.send("build.start", "cancelled", "cancelled")["build_id"]
 
     with contextlib.closing(environment.follow(build)) as events:

@@ -58,7 +58,7 @@ def test_event_deploys_working_function(environment: Environment) -> None:
     image = function["spec"]["containers"][0]["image"]
     assert image == f"{REGISTRY}/{FUNCTIONS}@{reported.data['image_digest']}"
     trigger = environment.get(f"{TRIGGERS}/{name}")["spec"]
-    assert trigger["subscriber"]["ref"]["name"] == name
+    assert trigger["subscriber"]["uri"].endswith("/tp/greeter")
     with environment.running(name, function) as url:
         response = environment.post(url, "parser.start", "greeter", {"name": "cluster"})
     assert response["result"]["body"] == {"greeting": "hello, cluster"}

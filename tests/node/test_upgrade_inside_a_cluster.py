@@ -1,4 +1,4 @@
-"""Tests that an environment of release 0.2.0 upgrades unchanged, and can then isolate its tenants."""
+"""Tests that the upgrade of an environment without isolation isolates its running functions."""
 
 import json
 import os
@@ -7,7 +7,6 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -17,7 +16,7 @@ from tests.cluster.server import Server
 from tests.node import apply_stack
 from tests.node.conftest import HOST, REGISTRY, create_tls_secret, is_reachable, settings
 from tests.node.environment import TOKEN, Environment, is_ready
-from tests.node.fake_serving import SERVICES, serving
+from tests.node.fake_serving import serving
 from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
 from tests.node.storage import KEY, Storage
@@ -25,7 +24,7 @@ from tests.registries import Registries
 from tests.releases import extract_release
 from tests.waiting import eventually
 
-RELEASE_COMMIT = "120b5d4d"
+RELEASE_COMMIT = "837ce19fe"
 SECRETS = {
     "storageSecretAccessKey": KEY["aws_secret_access_key"],
     "servicePassphrase": "open sesame",
@@ -90,12 +89,12 @@ def stack(
 
 
 @pytest.mark.timeout(900)
-def test_release_upgrades_and_then_isolates_its_running_function(
+def test_upgrade_isolates_its_running_function(
     release: Path, release_image: str, stack: tuple[Environment, Update], names: None
 ) -> None:
     environment, update = stack
     relay = environment.relay
-    update(release, serviceImage=release_image)
+    update(release, serviceImage=release_image, eventingSharedTriggers="true")
     create_tls_secret(environment.server, environment.namespace)
     address = environment.get("/api/v1/namespaces/{}/services/knative-lambda-builder")["spec"]["clusterIP"]
     relay.target = f"http://{address}"
@@ -105,25 +104,16 @@ def test_release_upgrades_and_then_isolates_its_running_function(
         response = environment.command("invoke.sync", "legacy", {"payload": payload})
         return str(response["result"]["body"])
 
-    def function_spec() -> dict[str, Any]:
-        return environment.get(f"{SERVICES}/lambda-acme-legacy")["spec"]
-
     def is_serving() -> bool:
         return environment.read("/functions/acme/legacy")["phase"] == "ready"
 
     with ready_triggers(environment.server, environment.namespace), serving(environment, drain_seconds=10):
-        environment.put_code("legacy", parser_py=PUBLISHER)
-        environment.send("build.start", "legacy", "acme")
+        environment.put_files("legacy", {"parser.py": PUBLISHER}, "acme")
+        environment.send("build.start", "legacy", "acme", source_prefix="third-party/acme/parser/legacy/")
         eventually(is_serving, seconds=240)
-        released_spec = function_spec()
         assert invoke({}) == relay.url
 
         update(ROOT)
-        wait_for_new_control_plane(environment)
-        eventually(lambda: environment.read("/status")["lagging_functions"] == [], seconds=120)
-        assert (invoke({}), function_spec()) == (relay.url, released_spec)
-
-        update(ROOT, tenantIsolation="true")
         wait_for_new_control_plane(environment)
         eventually(lambda: invoke({}).endswith(":8081/publish/acme/legacy"), seconds=120)
         invoke({"specversion": "1.0", "id": "1", "source": "legacy", "type": "order.paid"})

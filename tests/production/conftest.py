@@ -52,6 +52,7 @@ def stack_keys(
             "registryAddress": REGISTRY,
             "registryInsecure": "true",
             "storageEndpoint": storage_url,
+            "storageExpiry": "true",
             "storageAccessKeyId": minio.USER,
             "storageSecretAccessKey": minio.SECRET,
         }

@@ -1,0 +1,91 @@
+"""An environment of the previous release is upgraded as the changelog and the upgrade guide say."""
+
+import shutil
+
+import pytest
+
+from components.version import PREVIOUS_VERSION, VERSION
+from tests.infrastructure.layout import Layout
+from tests.knative_install.conftest import DURABLE_SDK
+from tests.knative_install.test_defaults import NAMESPACE, SECONDS, WORKFLOW, list_items
+from tests.knative_install.workstation import Workstation
+from tests.releases import extract_release
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.knative
+
+RELEASE_COMMIT = "837ce19fe"
+GREETER = "import os\n\ndef handler(event):\n    return os.environ['VERSION']\n"
+STORED = (
+    "/api/v1/persistentvolumeclaims",
+    "/apis/rabbitmq.com/v1beta1/rabbitmqclusters",
+    "/apis/rabbitmq.com/v1beta1/queues",
+)
+
+
+@pytest.fixture(scope="session")
+def workstation(prerequisites, tmp_path_factory):
+    release = extract_release(RELEASE_COMMIT, tmp_path_factory.mktemp("release"))
+    return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig, release)
+
+
+@pytest.fixture(scope="session")
+def chosen_keys():
+    return {"eventingDelivery": "amqp"}
+
+
+def list_stored(server):
+    return {item["metadata"]["uid"] for path in STORED for item in list_items(server, path)}
+
+
+def read_collection_settings(server):
+    return server.call("/api/v1/namespaces/knative-serving/configmaps/config-gc")["data"].keys() - {
+        "_example"
+    }
+
+
+def read_release(server):
+    deployment = server.call(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder")
+    return deployment["spec"]["template"]["metadata"]["labels"]["app.kubernetes.io/version"]
+
+
+@pytest.mark.timeout(3600)
+def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installation, empty_cluster):
+    def find_runs(state):
+        runs = workstation.query("runs", "ls", "order", "--output=json")
+        return [run for run in runs if run["state"] == state]
+
+    def count_revisions(name):
+        path = f"/apis/serving.knative.dev/v1/namespaces/{NAMESPACE}/revisions?labelSelector=parser-id={name}"
+        return len(list_items(empty_cluster, path))
+
+    workstation.deploy("greeter", {"env": {"VERSION": "one"}}, {"handler.py": GREETER})
+    files = {"handler.py": WORKFLOW, "requirements.txt": DURABLE_SDK}
+    workstation.deploy("order", {"on": ["order.placed"], "durable": {}}, files)
+    workstation.run("send", "order.placed", "{}")
+    (run,) = eventually(lambda: find_runs("waiting"), SECONDS)
+    eventually(lambda: "approval" in workstation.run("runs", "show", run["id"]), SECONDS)
+    stored = list_stored(empty_cluster)
+    assert read_release(empty_cluster) == PREVIOUS_VERSION
+    assert read_collection_settings(empty_cluster)
+
+    workstation.upgrade()
+    new_project = workstation.home / "new" / "platform"
+    workstation.run("env", "new", str(new_project))
+    for name in ("Pulumi.yaml", "__main__.py", "requirements.txt"):
+        shutil.copy(new_project / name, workstation.home / "platform")
+    workstation.run("env", "config", "rm", "defaults")
+    workstation.run("env", "doctor")
+    workstation.run("env", "up", "--yes")
+
+    assert (read_release(empty_cluster), list_stored(empty_cluster)) == (VERSION, stored)
+    eventually(lambda: not read_collection_settings(empty_cluster), SECONDS)
+    assert workstation.query("invoke", "greeter", "{}") == "one"
+    for name in ("order", "greeter"):
+        workstation.run("deploy", str(workstation.home / name), "--env", "VERSION=two")
+    eventually(lambda: count_revisions("greeter") == 1, SECONDS)
+    assert count_revisions("order") == 2
+    workstation.run("runs", "callback", run["id"], "approval", "{}")
+    eventually(lambda: find_runs("succeeded"), SECONDS)
+    workstation.run("rollback", "greeter")
+    assert workstation.query("invoke", "greeter", "{}") == "one"
