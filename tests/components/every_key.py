@@ -183,7 +183,7 @@ TABLE = {
     "secretsStore": ("", "vault"),
     "secretsStoreKind": ("ClusterSecretStore", "SecretStore"),
     "secretsStored": (("rabbitmq",), "storage, state,registry"),
-    "serviceConsole": (True, "false"),
+    "serviceConsole": (True, "true"),
     "serviceHost": ("", ""),
     "serviceImage": ("", "ghcr.io/owner/service:1"),
     "serviceLimitsMib": (None, "40"),

@@ -152,7 +152,7 @@ def test_roles_are_for_pod_identity_without_an_oidc_provider():
     assert [*statement["Condition"]["StringEquals"].values()] == ["knative-lambda-dev", "kaniko-builder"]
     assert declared.exports["build_role_arn"].endswith("knative-lambda-kaniko-dev")
     assert "role-arn" not in str(declared.of_kind("ServiceAccount"))
-    assert "roles-build-role" not in environment(), "an existing stack may have its own role of that name"
+    assert "roles-build-role" not in environment(awsPodIdentity="false")
 
 
 def test_pod_identity_roles_are_associated_in_a_named_cluster():

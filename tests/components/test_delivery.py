@@ -29,6 +29,7 @@ def test_broker_uses_rabbitmq_and_long_timeout():
     that(environment()).has(f"""
         eventing-broker metadata annotations:
             pulumi.com/deletionPropagationPolicy: background
+            pulumi.com/waitFor: condition=Ready
             eventing.knative.dev/broker.class: RabbitMQBroker
             rabbitmq.eventing.knative.dev/cpu-request: 50m
             rabbitmq.eventing.knative.dev/cpu-limit: 1000m
@@ -51,19 +52,14 @@ def test_broker_uses_rabbitmq_and_long_timeout():
     """)
 
 
-@pytest.mark.parametrize(
-    "kind", [*EVENT_TYPES, *(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))]
-)
-def test_control_plane_has_trigger_for_each_type(kind):
-    """The ping Trigger matches only function schedules. Its own dead-letter sink would add a dispatcher."""
-    ours = {"knativelambda": "schedule"} if kind == "dev.knative.sources.ping" else {}
+@pytest.mark.parametrize(("name", "kind"), [("commands", "build.start"), ("invocations", "job.start")])
+def test_control_plane_has_two_triggers(name, kind):
+    """A dead-letter sink of their own would add a dispatcher."""
     service = {"apiVersion": "v1", "kind": "Service", "name": "knative-lambda-builder"}
-    retries = {"retry": 55, "backoffPolicy": "linear", "backoffDelay": "PT1S", "timeout": "PT30S"}
-    assert environment_with("schedulerUri")[f"eventing-{kind}-trigger"]["spec"] == {
+    assert environment_with("schedulerUri")[f"eventing-knative-lambda-{name}-trigger"]["spec"] == {
         "broker": "knative-lambda-broker-dev",
-        "filter": {"attributes": {"type": kind, **ours}},
+        "filter": {"attributes": {"type": f"network.notifi.lambda.{kind}"}},
         "subscriber": {"ref": {**service, "namespace": "knative-lambda-dev"}},
-        **({"delivery": retries} if ".response." in kind else {}),
     }
 
 
@@ -100,7 +96,7 @@ def test_uri_settings_replace_subscriber_and_sink():
     declared = environment_with(subscriberUri="http://service.test/", deadLetterUri="http://letters.test/")
     assert declared.exports["dead_letter_sink"] == "http://letters.test/"
     that(declared).has(f"""
-        eventing-network.notifi.lambda.build.start-trigger spec subscriber: {{uri: http://service.test/}}
+        eventing-knative-lambda-commands-trigger spec subscriber: {{uri: http://service.test/}}
         eventing-foreign-events-trigger spec subscriber: {{uri: {SERVICE}:8082/foreign-events}}
         eventing-broker spec delivery deadLetterSink: {{uri: http://letters.test/}}
         eventing-refused-trigger: null
@@ -137,7 +133,9 @@ def test_consumer_variables_match_its_settings():
     assert (settings.server.url, route.dead_letter_exchange) == (RABBITMQ, "knative-lambda-dlq")
     assert (route.queue, {settings.exchange, route.reply_exchange}) == ("lambda-events-dev", {"cloud-events"})
     assert (routes.service_url, routes.service_types) == (SERVICE, set(EVENT_TYPES))
-    assert routes.destinations(start)[1].url == "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"
+    assert [each.url for each in routes.destinations(start)] == [
+        "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"
+    ]
     assert [each.url for each in routes.destinations({"type": "order.paid"})] == [
         f"{SERVICE}:8082/foreign-events"
     ]
@@ -186,7 +184,7 @@ def test_sink_variables_match_its_settings():
     assert (queues.target_exchange, queues.target_queue) == ("cloud-events", "lambda-events-dev")
     assert (settings.replay_seconds, settings.retries, settings.http.port) == (300, 5, 8080)
     assert settings.patience_seconds == MAX_STORE_RETRY_SECONDS < 30 < pod["terminationGracePeriodSeconds"]
-    assert settings.http.api_tokens_file is None
+    assert str(settings.http.api_tokens_file) == "/etc/knative-lambda/api/tokens"
     assert (
         read_sink(container_env(environment_with(deadLetterReplaySeconds="0"), "dead-letters")).replay_seconds
         == 0

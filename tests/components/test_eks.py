@@ -18,7 +18,7 @@ from tests.cluster.release_mirror import write_mirror
 from tests.components.eks_account import CLUSTER, REGION, connect, create_cluster, list_names, run_account
 from tests.components.examples import ACCOUNT
 from tests.components.pulumi_mocks import ROOT, name_of
-from tests.releases import extract_release
+from tests.releases import PREVIOUS, extract_release
 
 ON_EKS = {"awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
@@ -99,7 +99,7 @@ def project(tmp_path, capfd):
 
 @pytest.fixture(scope="module")
 def previous_release(tmp_path_factory):
-    return extract_release("837ce19fe", tmp_path_factory.mktemp("release"))
+    return extract_release(PREVIOUS, tmp_path_factory.mktemp("release"))
 
 
 def deploy_with(release: Path, project):

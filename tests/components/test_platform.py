@@ -18,7 +18,8 @@ from tests.components.pulumi_mocks import ROOT, environment, environment_with, i
 @pytest.mark.parametrize("name", ENVIRONMENTS)
 def test_resource_identities_are_stable(name):
     """Each line is a resource. Change it only on purpose, and add aliases for resources that must survive."""
-    lines = [f"{resource}  {kind}  in {parent}" for kind, resource, parent in environment(name).identities()]
+    rows = (row for row in environment(name).identities() if "-image-source-" not in row[1])  # named by hash
+    lines = [f"{resource}  {kind}  in {parent}" for kind, resource, parent in rows]
     golden = ROOT / f"tests/components/golden/{name.replace('stg', 'prd')}.txt"
     assert lines == golden.read_text().splitlines()
 
@@ -41,8 +42,8 @@ def test_outputs_of_an_environment_are_exported(name):
         "service_account": "knative-lambda-builder",
         "webhook_paths": {},
         "service_role_arn": f"arn:aws:iam:::knative-lambda-builder-{name}",
-        "build_role_arn": f"arn:aws:iam:::kaniko-builder-{name}",
-        "gitops_role_arn": "",
+        "build_role_arn": f"arn:aws:iam:::knative-lambda-kaniko-{name}",
+        "gitops_role_arn": f"arn:aws:iam:::knative-lambda-gitops-{name}",
         "source_bucket": f"knative-lambda-{name}-fusion-modules-tmp",
         "context_bucket": f"knative-lambda-{name}-context-tmp",
         "state_url": f"s3://knative-lambda-{name}-state?region=us-west-2",

@@ -19,15 +19,14 @@ CONTROL_PLANE, FUNCTION = (
 )
 
 
-def test_api_port_exists_only_with_tokens():
-    declared = environment(**TOKENS)
+def test_api_has_its_own_port():
+    declared = environment()
     that(declared).has("""
         service-service spec ports * port: [80, 8081, 8082, 443, 8083]
         service-service spec ports * targetPort: [http, durable, broker, https, api]
         service-deployment spec template spec containers 0 ports api containerPort: 8083
     """)
     assert read(service_env(declared)).http.api_port == 8083
-    assert read(service_env(environment())).http.api_port == 0
 
 
 def test_nothing_is_published_by_default():
@@ -84,7 +83,6 @@ def test_http01_challenges_work_without_public_functions():
 @pytest.mark.parametrize(
     ("keys", "message"),
     [
-        ({"serviceHost": HOST, "knativeIssuer": "letsencrypt"}, "serviceApiTokens is not set"),
         ({"serviceHost": HOST, **TOKENS}, "knativeIssuer is not set"),
         (PUBLISHED | {"functionDomain": "example.com"}, "belong to functions"),
         (PUBLISHED | {"serviceHost": f"{'a' * 52}.example.com"}, "at most 63 characters"),

@@ -7,7 +7,6 @@ import pytest
 from components.manifests import function, kaniko, quota
 from components.manifests.containers import Compute
 from components.manifests.scan import ScanArgs
-from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
 from engine.kubernetes.readiness.wait_for import conditions
 from tests.components.examples import BUILD, FUNCTION
@@ -16,6 +15,7 @@ from tests.components.pulumi_mocks import environment, environment_with
 
 USES = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 BIG = Compute(cpu_requests=1000, memory_requests=4096, cpu_limits=8000, memory_limits=16384)
+TRIGGERS = 23
 TRIVY = ScanArgs(image="trivy")
 
 
@@ -25,7 +25,7 @@ def number(quantity):
 
 
 def hard(name="dev", **options):
-    limits = quota.resource_quota("ns", CAPACITIES[name], len(EVENT_TYPES), **options)["spec"]["hard"]
+    limits = quota.resource_quota("ns", CAPACITIES[name], TRIGGERS, **options)["spec"]["hard"]
     return {key: number(quantity) for key, quantity in limits.items()}
 
 
@@ -54,7 +54,7 @@ def test_the_quota_of_each_environment(name, uses, counts):
 def test_functions_keep_their_share_under_full_load(name, cores, gib):
     """The CPU limit also includes 300m per pod for queue-proxy startup."""
     capacity, build = CAPACITIES[name], pod_resources(kaniko.job(replace(BUILD, compiler="compiled-1")))
-    platform = astuple(quota.platform_compute(capacity, len(EVENT_TYPES)))
+    platform = astuple(quota.platform_compute(capacity, TRIGGERS))
     taken = [own + one * capacity.builds for own, one in zip(platform, build, strict=True)]
     room = [hard(name)[use] - part for use, part in zip(USES, taken, strict=True)]
     assert room == [cores * 1000, gib * 1024, 2 * cores * 1000 + 300 * capacity.pods, 2 * gib * 1024]
@@ -81,11 +81,11 @@ def test_quota_grows_with_build_and_scan_resources(options, of_build, times, pod
 @pytest.mark.parametrize(
     ("keys", "pods"),
     [
-        ({"rabbitmqManaged": "false"}, 75 + 3),  # dispatchers of refused and of all events, and a scan
-        ({"quotaPods": "7"}, 78 - 20 + 7 - 1 + 3),  # that example has no scan, but outcome callbacks
-        ({"gitopsEnabled": "true"}, 78 + 8),
-        ({"eventingDelivery": "amqp"}, 20 + 5 + 2 + 2 + 2 + 1 + 10),  # service, sink, consumer and schedules
-        ({"eventingDelivery": "amqp", "environment": "prd"}, 100 + 20 + 11 + 3 + 3 + 1 + 10),
+        ({"rabbitmqManaged": "false"}, 52 + 20 + 4 + 1),  # warm instances, four dispatchers, and a scan
+        ({"quotaPods": "7"}, 77 - 40 + 7 - 1 + 1),  # that example has no scan, but outcome callbacks
+        ({"gitopsEnabled": "true"}, 77 + 8),
+        ({"eventingDelivery": "amqp"}, 40 + 5 + 2 + 2 + 2 + 1 + 10),  # service, sink, consumer and schedules
+        ({"eventingDelivery": "amqp", "environment": "prd"}, 200 + 20 + 11 + 3 + 3 + 1 + 10),
     ],
 )
 def test_quota_counts_environment_pods(keys, pods):
@@ -93,11 +93,13 @@ def test_quota_counts_environment_pods(keys, pods):
 
 
 def test_quota_includes_mesh_sidecars():
-    plain = environment()["quotas-quota"]["spec"]["hard"]
+    plain = environment(tenantIsolation="false")["quotas-quota"]["spec"]["hard"]
     linkerd = environment_with(mesh="linkerd")["quotas-quota"]["spec"]["hard"]
     assert number(linkerd["limits.memory"]) == number(plain["limits.memory"]) + int(plain["pods"]) * 128
     istio = environment_with(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
-    assert number(istio["limits.memory"]) == hard(consumers=1, broker=False, rescanned=True)["limits.memory"]
+    assert (
+        istio == environment(tenantIsolation="false", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
+    )
 
 
 def test_limit_range_defaults_and_maximum():

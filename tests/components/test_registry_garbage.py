@@ -105,8 +105,9 @@ def configure(**keys):
     return container, settings.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"]
 
 
-def test_only_stacks_with_the_key_and_their_own_registry_delete_images():
-    container, minutes = configure()
+def test_only_stacks_with_their_own_registry_delete_images():
+    assert configure()[1] == "1440"
+    container, minutes = configure(registryUnusedImageMinutes="0")
     assert ("command" in container, minutes) == (False, "")
     assert configure(registryUnusedImageMinutes="60")[1] == "60"
     assert configure(registryUnusedImageMinutes="60", registryAddress="registry.test")[1] == ""

@@ -30,7 +30,7 @@ def parse_without_aws(**keys):
         ({}, (5001, 3)),
         ({"storesNodePort": "5002"}, (5002, 3)),
         ({"registryAddress": "registry.test"}, (0, 3)),
-        ({"storageEndpoint": "http://storage.test"}, (5001, 0)),
+        ({"storageEndpoint": "http://storage.test", "storageExpiry": "false"}, (5001, 0)),
     ],
 )
 def test_only_the_missing_stores_run_in_the_cluster(keys, expected):
@@ -141,8 +141,8 @@ def test_only_the_control_planes_role_may_push_its_image():
         pushed = [arn for item in statements if "ecr:PutImage" in item["Action"] for arn in item["Resource"]]
         return any(arn.endswith("knative-lambda-builder-dev") for arn in pushed)
 
-    assert may_push(iam.service_policy, serviceImageBuild="true")
-    assert not may_push(iam.service_policy)
+    assert may_push(iam.service_policy)
+    assert not may_push(iam.service_policy, serviceImageBuild="false")
     assert not may_push(iam.build_policy, serviceImageBuild="true")
 
 

@@ -37,7 +37,7 @@ def test_pod_is_restricted_and_has_probes():
         containers 0 readinessProbe initialDelaySeconds: 10
         containers 0 readinessProbe periodSeconds: 5
         containers 0 volumeMounts tmp mountPath: /tmp
-        volumes * name: [tmp, tls]
+        volumes * name: [tmp, tokens, tls]
         volumes tmp emptyDir: {{sizeLimit: 3Gi}}
     """)
     grace = made.pod("service")["terminationGracePeriodSeconds"]
@@ -97,10 +97,11 @@ def test_service_ports_with_and_without_tls():
     that(secure).has(f"""
         service-service metadata name: knative-lambda-builder
         service-service spec selector: {labels("service")}
-        service-service spec ports * port: [80, 8081, 8082, 443]
-        service-service spec ports * targetPort: [http, durable, broker, https]
-        service-deployment spec template spec containers 0 ports * name: [http, durable, broker, https]
-        service-deployment spec template spec containers 0 ports * containerPort: [8080, 8081, 8082, 8443]
+        service-service spec ports * port: [80, 8081, 8082, 443, 8083]
+        service-service spec ports * targetPort: [http, durable, broker, https, api]
+        service-deployment spec template spec containers 0 ports * name: [http, durable, broker, https, api]
+        service-deployment spec template spec containers 0 ports * containerPort:
+            [8080, 8081, 8082, 8443, 8083]
     """)
     template = secure.inputs("platform-service-deployment")["spec"]["template"]
     assert template["metadata"]["labels"] == platform_labels("service") | {VERSION_LABEL: VERSION}
@@ -149,10 +150,10 @@ def test_environment_defaults_are_valid_settings(name, builds):
         registry: {ECR}
         repository: knative-lambdas-{name}
         source_bucket: knative-lambda-{name}-fusion-modules-tmp
-        monitor_image: {ECR}/knative-lambda-builder-{name}:{name}-latest
         build_limit: {builds}
         access_key_id: ""
     """)
+    assert automation.monitor_image.startswith(f"{ECR}/knative-lambda-builder-{name}:{VERSION}-")
     assert automation.delivery.emits == ("lifecycle", "alerts", "audit")
 
 

@@ -9,12 +9,11 @@ from tests.infrastructure.layout import Layout
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.test_defaults import NAMESPACE, SECONDS, WORKFLOW, list_items
 from tests.knative_install.workstation import Workstation
-from tests.releases import extract_release
+from tests.releases import PREVIOUS, extract_release
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.knative
 
-RELEASE_COMMIT = "837ce19fe"
 GREETER = "import os\n\ndef handler(event):\n    return os.environ['VERSION']\n"
 STORED = (
     "/api/v1/persistentvolumeclaims",
@@ -25,7 +24,7 @@ STORED = (
 
 @pytest.fixture(scope="session")
 def workstation(prerequisites, tmp_path_factory):
-    release = extract_release(RELEASE_COMMIT, tmp_path_factory.mktemp("release"))
+    release = extract_release(PREVIOUS, tmp_path_factory.mktemp("release"))
     return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig, release)
 
 

@@ -21,10 +21,9 @@ from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
 from tests.node.storage import KEY, Storage
 from tests.registries import Registries
-from tests.releases import extract_release
+from tests.releases import PREVIOUS, extract_release
 from tests.waiting import eventually
 
-RELEASE_COMMIT = "837ce19fe"
 SECRETS = {
     "storageSecretAccessKey": KEY["aws_secret_access_key"],
     "servicePassphrase": "open sesame",
@@ -47,7 +46,7 @@ Update = Callable[..., None]
 @pytest.fixture
 def release(tmp_path: Path) -> Path:
     """The source tree of the release."""
-    return extract_release(RELEASE_COMMIT, tmp_path / "release")
+    return extract_release(PREVIOUS, tmp_path / "release")
 
 
 @pytest.fixture

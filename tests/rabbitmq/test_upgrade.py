@@ -159,10 +159,7 @@ def test_waiting_outcomes_and_bucket_owner_survive(
         return {(body["tenant"], body["event"]["id"]) for body in subscriber.find_callbacks()}
 
     with reserve_port() as port:  # Nothing listens there, so the receiver has an outage.
-        unreachable = settings | {
-            "RELEASE_DEFAULTS": "v0.5",
-            "OUTCOME_CALLBACK_URL": f"http://127.0.0.1:{port}/",
-        }
+        unreachable = settings | {"OUTCOME_CALLBACK_URL": f"http://127.0.0.1:{port}/"}
         with start_release(replace(previous, variables=unreachable)) as old:
             for tenant in ("acme", "globex"):
                 old.kn(f"deploy parser --tenant {tenant}")

@@ -112,12 +112,13 @@ def test_service_is_private_unprivileged_and_scales_to_zero():
             autoscaling.knative.dev/min-scale: "0"
             autoscaling.knative.dev/max-scale: "10"
             autoscaling.knative.dev/scale-down-delay: 30s
+            cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
         spec containerConcurrency: 10
         spec timeoutSeconds: 90
         spec enableServiceLinks: false
         spec automountServiceAccountToken: false
         spec serviceAccountName: lambda-tp1-p1
-        spec volumes: [{{name: tmp, emptyDir: {{}}}}]
+        spec volumes: [{{name: tmp, emptyDir: {{sizeLimit: 2Gi}}}}]
         spec containers:
             - name: function
               image: {FUNCTION.image}
@@ -125,7 +126,7 @@ def test_service_is_private_unprivileged_and_scales_to_zero():
               envFrom: [configMapRef: {{name: lambda-tp1-p1-config}}]
               readinessProbe:
                   {{httpGet: {{path: /health, port: 8080}}, periodSeconds: 1, failureThreshold: 30}}
-              resources: {{requests: {{cpu: 100m, memory: 128Mi}}, limits: {{cpu: 500m, memory: 512Mi}}}}
+              resources: {{requests: {{cpu: 100m, memory: 128Mi}}, limits: {{cpu: "1", memory: 512Mi}}}}
               securityContext: {RESTRICTED}
               volumeMounts: [{{name: tmp, mountPath: /tmp}}]
     """)

@@ -67,8 +67,8 @@ def connections(table):
 
 
 ALLOWED = connections("""
-    function -> dns 53, aws 443, aws ipv6 443, broker ingress 8080, notifi 4000, service 8081
-    build -> aws 443 80, api server 443 6443, broker ingress 8080, dns 53
+    function -> dns 53, aws 443, aws ipv6 443, notifi 4000, service 8081
+    build -> aws 443 80, api server 443 6443, service 8081, dns 53
     service -> aws 443, api server 6443, rabbitmq 5672, broker ingress 8080, notifi 4000 5000
     service -> dead letters 8080, gateway 8081, activator 8012
     schedules -> broker ingress 8080
@@ -86,9 +86,9 @@ ALLOWED = connections("""
 DENIED = connections("""
     function -> metadata 80 443, metadata ipv6 443, api server 6443, aws 80, other function 8080 8012
     function -> service 8080 8082 8443, build 8080, rabbitmq 5672, foreign broker 8080, notifi 5000, dns 443
-    function -> source 9090
+    function -> source 9090, broker ingress 8080
     build -> metadata 80 443, metadata ipv6 443, function 8080, service 8080 8082, rabbitmq 5672
-    build -> notifi 4000, api server 80, tenant 80
+    build -> broker ingress 8080, notifi 4000, api server 80, tenant 80
     service -> metadata 443, metadata ipv6 80 443, function 8080 8012, rabbitmq of prd 5672
     service -> rabbitmq 15672 5671
     schedules -> function 8012
@@ -161,7 +161,7 @@ def test_allows_only_documented_connections():
 
 def test_isolated_functions_reach_only_their_port_of_the_control_plane():
     check(
-        policies(tenant_isolation=True, consumer=True, broker=True, ingress_namespace="knative-serving"),
+        policies(consumer=True, broker=True, ingress_namespace="knative-serving"),
         opens="""
             function -> service 8081, aws 443
             cron job -> consumer 8080
@@ -175,9 +175,16 @@ def test_isolated_functions_reach_only_their_port_of_the_control_plane():
     )
 
 
+def test_tenants_that_trust_each_other_reach_the_broker():
+    check(
+        policies(tenant_isolation=False),
+        opens="function -> broker ingress 8080\nbuild -> broker ingress 8080",
+    )
+
+
 def test_isolation_is_rejected_in_a_mesh():
-    with pytest.raises(SettingsError, match="tenantIsolation is true, but mesh is 'istio'"):
-        parse(tenantIsolation="true", mesh="istio")
+    with pytest.raises(SettingsError, match="mesh is 'istio', but tenants cannot be isolated"):
+        parse(mesh="istio")
 
 
 @pytest.mark.parametrize("values", [{}, {"mesh": MESHES["istio"]}, {"mesh": MESHES["linkerd"]}])
@@ -193,7 +200,7 @@ def test_every_policy_is_declared_and_covered():
     `dns` also selects all pods.
     """
     keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
-    names = environment().outputs["platform-network"]["policies"]
+    names = environment(serviceImageBuild="false").outputs["platform-network"]["policies"]
     assert names == [f"knative-lambda-{key}" for key in keys.split()]
     that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
     for policy in (policy_list := policies())[1:]:
@@ -245,7 +252,7 @@ def test_configured_address_opens_only_its_port(values, sources, targets):
     assert opened == {row for source in sources.split() for row in connections(f"{source} -> {targets}")}
 
 
-KNATIVE = {"ingress_namespace": "knative-serving"}
+KNATIVE = {"ingress_namespace": "knative-serving", "tenant_isolation": False}
 TLS = {"rabbitmq_tls": True}
 
 
@@ -280,8 +287,8 @@ def test_a_setting_opens_and_closes_connections(values, source, opens, closes):
 
 
 def test_consumer_replaces_broker_dispatchers_and_sources():
-    senders = ("function", "build", "service", "dead letters", "cron job", "prometheus")
-    others = ("stranger", "tenant", "dispatcher")
+    senders = ("service", "dead letters", "cron job", "prometheus")
+    others = ("function", "build", "stranger", "tenant", "dispatcher")
     policy_list, into = policies(consumer=True), [(source, "consumer", 8080) for source in senders + others]
     assert allowed_rows(policy_list, into) == into[: len(senders)]
     check(policy_list, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
@@ -315,7 +322,7 @@ def test_mesh_port_follows_allowed_connections(mesh):
     """Pods outside the mesh, such as Prometheus, connect as usual."""
     inside = {name for name, end in PODS.items() if isinstance(end, Pod)} - {"dns"}
     pods = [(source, target, mesh.port) for source, target, _ in ALLOWED if target in inside]
-    pairs = [("tenant", "service"), ("function", "rabbitmq"), ("build", "service")]
+    pairs = [("tenant", "service"), ("function", "rabbitmq"), ("build", "function")]
     strangers = [(source, target, mesh.port) for source, target in pairs]
     assert allowed_rows(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
     assert allowed_rows(policies(), pods) == []

@@ -89,7 +89,7 @@ gitopsSecurityResources=Kustomization -> not a Flux resource; use .* Kind/name o
 gitopsSecurityResources=Kustomization/ -> is not a Flux resource
 gitopsSecurityResources=Kustomization/a/b/c -> is not a Flux resource
 gitopsTokenSecret=A -> gitopsTokenSecret is 'A': expected 1 to 63
-identityIssuer=https://dex.test + identityAudience=me + identityRights={"*": "read"} -> set serviceConsole to
+identityIssuer=https://dex.test + identityAudience=me + identityRights={"*": "read"} + serviceConsole=false -> only the
 identityIssuer=http://dex.test -> identityIssuer is .*expected an https URL without a query
 identityIssuer=https://dex.test?a=b -> identityIssuer is .*expected an https URL without a query
 identityIssuer=https://dex.test -> identityIssuer, identityAudience and identityRights must be set together
@@ -109,7 +109,7 @@ quotaPod=1 -> unknown key quotaPod \(did you mean quotaPods
 quotaPods=0 -> quotaPods is '0': expected an integer
 quotaPods=999999999999999999999999999999 -> from 1 to 100000
 quotaPods=000000001999999 -> from 1 to 100000
-quotaRequestsCores=9 -> quotaRequestsCores is 9 and quotaLimitsCores is 8: requests cannot exceed limits
+quotaRequestsCores=99 -> quotaRequestsCores is 99 and quotaLimitsCores is 48: requests cannot exceed limits
 rabbitmqCluster=A_b -> rabbitmqCluster is 'A_b'
 rabbitmqManaged=yes -> rabbitmqManaged is 'yes'
 registryAddress=https://x -> registryAddress is 'http
@@ -244,6 +244,6 @@ TEXT = st.text("aA09:/[].@-_, \n\0ä²", min_size=1)
 @example(key="registryAddress", text="[")
 @example(key="registryRetentionDays", text="\N{SUPERSCRIPT TWO}")
 def test_errors_always_name_their_key(key, text):
-    errors = problems(**{key: text})
+    errors = problems(**{"storageExpiry": "false", key: text})
     assert all(key in problem for problem in errors)
     assert "Invalid" not in "".join(errors).replace(text, "")

@@ -146,9 +146,11 @@ def test_parses_service_and_network_connections(reported, place):
 
 
 def test_keys_override_environment_capacity():
-    overridden = parse(environment="stg", quotaPods="70", quotaLimitsGib="64").capacity
+    overridden = parse(environment="stg", quotaPods="70", quotaLimitsGib="64", quotaLimitsCores="50").capacity
     fewer = parse(environment="prd", serviceMaxReplicas="2").capacity
-    assert overridden == dataclasses.replace(parse(environment="stg").capacity, pods=70, limits_gib=64)
+    assert overridden == dataclasses.replace(
+        parse(environment="stg").capacity, pods=70, limits_gib=64, limits_cores=50
+    )
     assert (fewer.service_min_pods, fewer.service_pods) == (2, 2)
     assert parse(environment="local", quotaPods="70").capacity is None
 
