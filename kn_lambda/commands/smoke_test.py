@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.plans import ReplyJson
-from automation.functions.conditions import Level, Reason
+from automation.functions.conditions import Reason
 from automation.functions.isolation_status import ENFORCED, OFF, UNKNOWN
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import SYNC_INVOKE_TYPE, build_event, function_path
@@ -157,8 +157,7 @@ class SmokeTest:
             return "the cluster enforces the NetworkPolicies that isolate tenants"
         for condition in status["conditions"]:
             if condition["reason"] == Reason.NOT_ISOLATED:
-                error = CommandError if condition["level"] == Level.FAILED else NotVerified
-                raise error(condition["line"], hint=condition["note"])
+                raise CommandError(condition["line"], hint=condition["note"])
         raise NotVerified("it is not known whether NetworkPolicies isolate tenants", hint="env doctor")
 
     def delete(self) -> str:

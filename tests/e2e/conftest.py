@@ -16,6 +16,7 @@ import pytest_asyncio
 from aiohttp import web
 
 from kn_lambda.errors import Exit
+from local.api_tokens import tokens_file
 from local.client import Client, selector
 from local.deploy import TENANT, Deployment, Example
 from local.emulator.http_server import HttpServer
@@ -102,6 +103,16 @@ async def recorder(client):
 async def http():
     # The server may close a keep-alive connection just as the next test uses it.
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as http:
+        yield http
+
+
+@pytest_asyncio.fixture(scope="session", loop_scope="session")
+async def operator(session):
+    """Like `http`, with the platform's API token."""
+    headers = {"Authorization": f"Bearer {tokens_file(session.addresses).read_text().strip()}"}
+    async with aiohttp.ClientSession(
+        connector=aiohttp.TCPConnector(force_close=True), headers=headers
+    ) as http:
         yield http
 
 

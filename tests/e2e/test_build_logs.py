@@ -21,18 +21,16 @@ NO_PACKAGE = "this is no requirement"
 class RestClient:
     """Calls the REST API with the platform's token."""
 
-    def __init__(self, http, session):
-        token = (session.data / "api-token").read_text().strip()
-        self._http, self._url = http, session.addresses.service
-        self._headers = {"Authorization": f"Bearer {token}"}
+    def __init__(self, operator, session):
+        self._http, self._url = operator, session.addresses.service
 
     async def json(self, path, method="GET"):
-        async with self._http.request(method, f"{self._url}{path}", headers=self._headers) as response:
+        async with self._http.request(method, f"{self._url}{path}") as response:
             return response.status, await response.json()
 
     async def log(self, build_id, **headers):
         """Return the whole stream of a log: its status and its text."""
-        options = {"headers": {**self._headers, **headers}, "timeout": aiohttp.ClientTimeout(total=100)}
+        options = {"headers": headers, "timeout": aiohttp.ClientTimeout(total=100)}
         async with self._http.get(f"{self._url}/builds/{build_id}/logs", **options) as response:
             return response.status, await response.text()
 
@@ -46,14 +44,14 @@ def parse_log_stream(text):
 
 
 @pytest.fixture
-def reader(http, session):
-    return RestClient(http, session)
+def reader(operator, session):
+    return RestClient(operator, session)
 
 
-async def test_build_starts_once_and_log_is_retained(parser, client, http, session, reader):
+async def test_build_starts_once_and_log_is_retained(parser, client, operator, session, reader):
     await client.put_code(parser.write(HELLO).folder, parser.id)
     (_, first), (status, again) = [
-        await post(http, session, "build.start", parser.id, event_id=parser.id) for _ in range(2)
+        await post(operator, session, "build.start", parser.id, event_id=parser.id) for _ in range(2)
     ]
     assert (first["status"], status, again["status"]) == ("started", 200, "skipped")
     assert (again["event_id"], again["job_name"]) == (parser.id, first["job_name"])
@@ -90,9 +88,9 @@ async def test_failed_build_log_outlives_pod(parser, client, reader, kn):
     assert await objects(client, SERVICES, parser.id) == []
 
 
-async def test_cancelling_first_build_ends_log_stream(parser, client, http, session, reader, kn):
+async def test_cancelling_first_build_ends_log_stream(parser, client, operator, session, reader, kn):
     await client.put_code(parser.write_endless_build(HELLO).folder, parser.id)
-    build_id = (await post(http, session, "build.start", parser.id))[1]["build_id"]
+    build_id = (await post(operator, session, "build.start", parser.id))[1]["build_id"]
     reading = asyncio.create_task(reader.log(build_id))
     assert '"code": "conflict"' in (await kn(f"invoke {parser.id} --async -o json", Exit.FAILED)).out
 

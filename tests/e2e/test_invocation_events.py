@@ -23,9 +23,9 @@ def invocation(kind, parser_id, payload, **fields):
     return {**envelope, "data": data}
 
 
-async def post(http, url, event, **headers):
+async def post(operator, url, event, **headers):
     headers |= {"content-type": "application/cloudevents+json"}
-    async with http.post(url, data=json.dumps(event), headers=headers) as response:
+    async with operator.post(url, data=json.dumps(event), headers=headers) as response:
         text = await response.text()
         return response.status, response.headers.get("ce-type"), json.loads(text) if text else None
 
@@ -38,9 +38,9 @@ async def wait_for_response(recorder, matches):
     return (await asyncio.wait_for(pending, 60)).data
 
 
-async def test_sync_invocation_returns_response(function, http, session):
-    good = await post(http, session.addresses.service, invocation("sync", function.id, {"do": "greet"}))
-    bad = await post(http, session.addresses.service, invocation("sync", function.id, {"do": "fail"}))
+async def test_sync_invocation_returns_response(function, operator, session):
+    good = await post(operator, session.addresses.service, invocation("sync", function.id, {"do": "greet"}))
+    bad = await post(operator, session.addresses.service, invocation("sync", function.id, {"do": "fail"}))
 
     assert good[:2] == (200, "io.knative.lambda.response.success")
     assert good[2]["result"]["body"] == {"type": INVOKE + "sync", "said": "greet", "schedule": None}
@@ -48,17 +48,17 @@ async def test_sync_invocation_returns_response(function, http, session):
     assert bad[2]["error"]["message"] == "ValueError: on purpose"
 
 
-async def test_unknown_function_returns_404(http, session):
-    status, _, body = await post(http, session.addresses.service, invocation("sync", "nobody", {}))
+async def test_unknown_function_returns_404(operator, session):
+    status, _, body = await post(operator, session.addresses.service, invocation("sync", "nobody", {}))
     assert (status, body["error_type"]) == (404, "not_found")
 
 
 @pytest.mark.parametrize("kind", ["async", "scheduled", "retry"])
 @pytest.mark.parametrize("door", ["service", "broker"])
-async def test_async_invocation_emits_response(function, http, session, recorder, kind, door):
+async def test_async_invocation_emits_response(function, operator, session, recorder, kind, door):
     event = invocation(kind, function.id, {"do": door}, invocationId=str(uuid.uuid4()))
 
-    status, _, _ = await post(http, getattr(session.addresses, door), event)
+    status, _, _ = await post(operator, getattr(session.addresses, door), event)
 
     assert status == 202
     response = await wait_for_response(
@@ -67,7 +67,7 @@ async def test_async_invocation_emits_response(function, http, session, recorder
     assert response["result"]["body"] == {"type": INVOKE + kind, "said": door, "schedule": None}
 
 
-async def test_schedule_invokes_until_removed(function, client, http, session, recorder):
+async def test_schedule_invokes_until_removed(function, client, operator, session, recorder):
     async def schedule(*schedules):
         change = invocation("x", function.id, {})
         change |= {
@@ -75,7 +75,7 @@ async def test_schedule_invokes_until_removed(function, client, http, session, r
             "subject": f"{TENANT}/{function.id}",
         }
         status, _, body = await post(
-            http, session.addresses.service, {**change, "data": {"spec": {"schedules": schedules}}}
+            operator, session.addresses.service, {**change, "data": {"spec": {"schedules": schedules}}}
         )
         assert status == 200, body
         return [item["spec"] for item in await objects(client, PINGS, function.id)]

@@ -46,8 +46,8 @@ async def test_missing_secret_fails_before_the_build(parser, session, client):
     assert await client.function(TENANT, parser.id) == {}
 
 
-async def test_build_start_finds_the_deployed_code(function, http, session):
-    status, reply = await post(http, session, "build.start", function.id)
+async def test_build_start_finds_the_deployed_code(function, operator, session):
+    status, reply = await post(operator, session, "build.start", function.id)
 
     assert status == 200, reply
     assert reply["status"] == "skipped"

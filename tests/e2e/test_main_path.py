@@ -14,9 +14,10 @@ import pytest
 from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
+from components.event_paths import CUSTOM_EVENTS_PATH, EVENT_PATHS, START_EVENTS_PATH
 from local.client import JOBS, SERVICES, selector
 from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
-from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
+from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET, provide_broker_key
 from local.progress import Phase
 from tests.e2e.conftest import new_function, objects
 from tests.waiting import eventually_async
@@ -26,7 +27,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 HELLO = "def handler(event):\n    return {'hello': event.get('name', 'nobody')}\n"
 
 
-async def post(http, session, suffix: str, parser_id: str, *, event_id: str | None = None, **data):
+async def post(operator, session, suffix: str, parser_id: str, *, event_id: str | None = None, **data):
     """Post one event straight to the service; returns (status, JSON body)."""
     headers = {
         "Ce-Specversion": "1.0",
@@ -36,18 +37,39 @@ async def post(http, session, suffix: str, parser_id: str, *, event_id: str | No
         "Ce-Subject": parser_id,
     }
     body = {"third_party_id": TENANT, "parser_id": parser_id, **data}
-    async with http.post(session.addresses.service, json=body, headers=headers) as response:
+    async with operator.post(session.addresses.service, json=body, headers=headers) as response:
         return response.status, await response.json()
 
 
-async def test_deploy_update_and_delete(parser, client, http, session):
+@pytest.mark.parametrize("headers", [{}, {"Broker-Key": ""}, {"Broker-Key": "guessed"}])
+async def test_anonymous_request_deletes_nothing(headers, function, client, http, session):
+    addresses, key = session.addresses, provide_broker_key(session.data)
+    paths = (*EVENT_PATHS, CUSTOM_EVENTS_PATH, START_EVENTS_PATH, f"/delivery/{TENANT}/{function.id}")
+    brokers = (addresses.broker.replace(f"/{key}", wrong) for wrong in ("", "/guessed", f"/{key[:-1]}"))
+    event = {
+        "specversion": "1.0",
+        "id": "1",
+        "source": "tests",
+        "type": f"{NOTIFI_TYPE_PREFIX}service.delete",
+    }
+    event["data"] = {"third_party_id": TENANT, "parser_id": function.id}
+    headers = {**headers, "Content-Type": "application/cloudevents+json"}
+
+    for url in (*(addresses.service + path for path in paths), *brokers):
+        async with http.post(url, json=event, headers=headers) as response:
+            assert response.status == 401, url
+
+    assert await objects(client, SERVICES, function.id)
+
+
+async def test_deploy_update_and_delete(parser, client, operator, session):
     first = parser.write(HELLO).deployment({"name": "Ada"})
     await first.deploy()
     await first.call()
     assert first.result == {"hello": "Ada"}
 
     await client.put_code(parser.write_endless_build(HELLO.replace("hello", "superseded")).folder, parser.id)
-    _, superseded = await post(http, session, "build.start", parser.id)
+    _, superseded = await post(operator, session, "build.start", parser.id)
     newer = parser.write(HELLO.replace("hello", "goodbye")).deployment({"name": "Ada"})
     await newer.deploy()
     await newer.call()
@@ -132,8 +154,8 @@ async def test_recovers_from_kill_between_and_during_updates(tmp_path, client, r
     assert await eventually_async(ready)
 
 
-async def test_missing_code_returns_not_found(http, session):
-    status, body = await post(http, session, "build.start", "nothing-here")
+async def test_missing_code_returns_not_found(operator, session):
+    status, body = await post(operator, session, "build.start", "nothing-here")
     assert (status, body["error_type"]) == (422, "not_found")
     assert f"{SOURCE_BUCKET}" in json.dumps(body)
     assert "global/parser/nothing-here" in json.dumps(body)

@@ -27,7 +27,9 @@ async def list_names(kn, tenant):
 async def test_passes_and_leaves_no_function(kn, tenant):
     result = await kn(f"env test --tenant {tenant}")
 
-    assert [line.split()[:2] for line in result.out.splitlines()] == [["ok", phase] for phase in PHASES]
+    # The local platform enforces no network policies.
+    expected = [*(["ok", phase] for phase in PHASES[:-1]), ["note", "network"], ["ok", "delete"]]
+    assert [line.split()[:2] for line in result.out.splitlines()] == expected
     assert await list_names(kn, tenant) == []
 
 

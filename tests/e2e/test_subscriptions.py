@@ -23,14 +23,14 @@ def handler(event, context):
 """
 
 
-async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, http, session, kn):
+async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, operator, session, kn):
     async def deploy_subscriber(code, on):
         parser = new_function(tmp_path, client, recorder).write(code)
         await parser.deployment().deploy()
         event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "tests"}
         event |= {"type": "io.knative.lambda.command.service.update", "subject": f"{TENANT}/{parser.id}"}
         status, _, reply = await post(
-            http, session.addresses.service, {**event, "data": {"spec": {"on": on}}}
+            operator, session.addresses.service, {**event, "data": {"spec": {"on": on}}}
         )
         assert (status, reply["status"]) == (200, "updated"), reply
         return parser.id
@@ -58,9 +58,8 @@ async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, ht
     paid = {"specversion": "1.0", "id": order, "source": "shop", "type": "order.paid", "subject": "17"}
     paid |= {"thirdpartyid": TENANT, "correlationid": order, "traceparent": f"00-{trace}-{'b' * 16}-01"}
 
-    token = (session.data / "api-token").read_text().strip()
     paid["data"] = {"order": order}
-    status, _, reply = await post(http, session.addresses.service, paid, authorization=f"Bearer {token}")
+    status, _, reply = await post(operator, session.addresses.service, paid)
 
     assert (status, reply["takers"]) == (202, sorted(f"{TENANT}/{name}" for name in (reporter, forwarder)))
     first, last = await response_to("order.paid", order), await response_to("invoice.made", order)
@@ -70,7 +69,7 @@ async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, ht
     assert json.dumps([first.attributes, last.attributes]).count(trace) >= 2, "all of it is one trace"
 
     call = invocation("sync", forwarder, {"order": "18"}, correlationId=str(uuid.uuid4()))
-    status, _, reply = await post(http, session.addresses.service, call)
+    status, _, reply = await post(operator, session.addresses.service, call)
     assert (status, reply["result"]["body"]["type"]) == (200, "invoice.made")
     last = await response_to("invoice.made", call["data"]["correlationId"])
     assert last.data["result"]["body"] == {"got": "invoice.made", "from": source, "order": "18"}
@@ -81,13 +80,13 @@ async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, ht
     )
 
 
-async def test_rejects_event_without_subscriber(http, session):
+async def test_rejects_event_without_subscriber(operator, session):
     event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "shop", "type": "com.example.nobody"}
 
-    status, _, reply = await post(http, session.addresses.service, {**event, "data": {}})
+    status, _, reply = await post(operator, session.addresses.service, {**event, "data": {}})
 
     assert (status, reply["error_type"]) == (400, "validation_error")
     assert "no function subscribes to" in reply["error"]
 
-    status, _, reply = await post(http, session.addresses.service, {**event, "allownosubscribers": True})
+    status, _, reply = await post(operator, session.addresses.service, {**event, "allownosubscribers": True})
     assert (status, reply["status"]) == (202, "accepted")

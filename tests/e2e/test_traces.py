@@ -79,8 +79,16 @@ async def wait_for_spans(collector, sender, names):
 
 
 async def wait_for_tree(collector, parent, wanted):
-    """Wait until the span tree under a parent is as expected."""
-    await eventually_async(lambda: collector.tree(parent), until=lambda tree: tree == wanted)
+    """Wait until the span tree under a parent is as expected, and return it."""
+    return await eventually_async(lambda: merge(collector.tree(parent)), until=lambda tree: tree == wanted)
+
+
+def merge(tree):
+    """Return a tree by name. Events are delivered at least once, and steps repeat after a write conflict."""
+    children = {}
+    for name, subtree in tree:
+        children.setdefault(name, []).extend(subtree)
+    return {name: merge(subtree) for name, subtree in children.items()}
 
 
 def span_named(collector, trace, name):
@@ -94,7 +102,7 @@ def flat(tree):
 
 
 def leaves(*names):
-    return [(name, []) for name in names]
+    return {name: {} for name in names}
 
 
 async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
@@ -111,18 +119,17 @@ async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
     response = await invoke_when_ready(client, http, session, parser.id, f"00-{trace}-{caller}-01")
     await wait_for_spans(collector, caller, {"receive_cloudevent"})
 
-    rollout = [("wait in queue", []), ("process event", leaves("read stack", "update stack"))]
-    building = [("wait in queue", []), ("process event", leaves(*BUILDING))]
-    # The Broker delivers the control plane's build.completed event back to it.
-    life = [*building, ("build", leaves(*STEPS)), (complete, [*rollout, (lifecycle, [])])]
-    await wait_for_tree(collector, sender, [(start, life)])
+    rollout = {"wait in queue": {}, "process event": leaves("read stack", "update stack")}
+    building = {"wait in queue": {}, "process event": leaves(*BUILDING)}
+    # The Broker delivers a copy of the result, and the control plane's build.completed event, back to it.
+    life = {**building, "build": leaves(*STEPS), complete: {**rollout, lifecycle: {}}}
+    tree = await wait_for_tree(collector, sender, {start: life})
+    assert list(tree[start]["process event"]) == BUILDING
     began = span_named(collector, trace, start)
     assert f"00-{trace}-{began.span_id.hex()}-01" in json.dumps(job["spec"]["template"])
     assert STATE in json.dumps(job["spec"]["template"])
-    ended = span_named(collector, trace, complete)
-    assert ended.parent_span_id == began.span_id
     assert values(began.attributes)["build.job_name"] == job["metadata"]["name"]
-    call = [("receive_cloudevent", leaves(*CALL))]
+    call = {"receive_cloudevent": leaves(*CALL)}
     await wait_for_tree(collector, caller, call)
     handler = span_named(collector, trace, "handler_execution")
     assert response["result"]["body"] == {"traceparent": f"00-{trace}-{handler.span_id.hex()}-01"}
