@@ -27,6 +27,7 @@ from components.settings.approval_rules import GateSettings
 from kn_lambda.api.client import Service
 from kn_lambda.commands import upgrade
 from kn_lambda.main import main
+from tests.automation.factories import verified
 from tests.kn_lambda.cli_helpers import CliResult, git, isolate_home, write_files
 from tests.lifecycle.properties import Violation
 from tests.service.rest_harness import OTHER, TOKEN, RestHarness, bearer, client_of, serving
@@ -163,7 +164,7 @@ class ApplicationWorld(RestHarness):
                 f"sha256:{hashlib.sha256(build.job_name.encode()).hexdigest()}"
             )
             result = {"image_uri": build.image, "job_name": build.job_name}
-            self.do(BuildComplete(meta=self.meta("build.complete"), function=function, **result))
+            self.do(verified(BuildComplete(meta=self.meta("build.complete"), function=function, **result)))
         else:
             return False
         return True

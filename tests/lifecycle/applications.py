@@ -32,8 +32,8 @@ FIRST_COMMAND = "application"
 _FEATURES = (
     "release; undo; outage",
     "release; debug @api; undo",
-    "release --try --no-wait; step --no-wait; revert",
-    "release --try file:api=wrong; revert",
+    "release --replay-test --no-wait; step --no-wait; revert",
+    "release --replay-test file:api=wrong; revert",
     "release --no-wait; undo --no-wait; undo",
     "release --canary=10; revert; undo",
     "run; release file:secret=0; revoke; undo",
@@ -51,7 +51,7 @@ def generate(seed):
     while incidents := list(filter(None, incidents)):
         name, words = (rng.choice(incidents) if rng.random() < 0.3 else incidents[0]).pop(0)
         if name == "release":
-            edited = rng.sample(NAMES[:2] if "--try" in words else NAMES, rng.randint(1, 2))
+            edited = rng.sample(NAMES[:2] if "--replay-test" in words else NAMES, rng.randint(1, 2))
             words = (*(f"file:{function}=v{len(sequence) + 1}" for function in edited), *words)
         sequence += [Command(name, words), *([Command("approve")] if rng.random() < 0.3 else [])]
     return sequence

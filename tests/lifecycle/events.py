@@ -10,7 +10,7 @@ from tests.lifecycle.model import CANARY_STEPS, TIMED_STEPS
 
 WAIT_SECONDS = 3000
 """The pause of a timed canary, and the watch for errors. Only the command `wait` takes this long."""
-PREBUILT_IMAGES = "registry.test/tp1/prebuilt-"
+PREBUILT_IMAGES = "registry.test/knative-lambda-tenants-local/tp1/prebuilt-"
 """The start of a prebuilt image's name. Its code follows."""
 FUNCTIONS = {
     "": events.FunctionId("tp1", "p1"),

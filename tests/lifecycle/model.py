@@ -136,7 +136,7 @@ class Revision:
 class Environment:
     gate: str = ""
     placement: str = ""
-    isolates_tenants: bool = False
+    isolates_tenants: bool = True
     quotas: dict = field(default_factory=dict)
     is_suspended: bool = False
 

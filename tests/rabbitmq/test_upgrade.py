@@ -134,7 +134,7 @@ def test_state_and_messages_survive_upgrade(
         expected = retried | backlog | queued
         eventually(lambda: {*subscriber.delivered()}, 180, until=lambda names: names == expected)
         eventually(lambda: count_held() == len(held))
-        upgrade.assert_preserved(state, new, (*EXPECTED_CHANGES, *upgrade.NEW_DEFAULTS))
+        upgrade.assert_preserved(state, new, EXPECTED_CHANGES)
         assert new.fetch_status("/functions/deleted/parser") == 404
 
         new.kn("tenant resume suspended")

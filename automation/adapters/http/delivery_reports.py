@@ -37,7 +37,7 @@ class HttpDeliveryReports:
                 backlogs=backlogs,
                 stalled_seconds=document["stalled_seconds"],
                 alarm=document["alarm"],
-                lost_outcomes=document["lost_outcomes"],
+                lost_outcomes=document.get("lost_outcomes", {}),  # The local Broker has none.
             )
         except (ValueError, KeyError, TypeError):
             raise DependencyUnavailable(f"the Broker reports no backlogs: status {response.status}") from None

@@ -84,9 +84,12 @@ OVER_QUOTA = {
 }
 VOLATILE = re.compile(r"(/builds (timestamp|duration)|/usage\S* (until|missing|complete)|age_seconds)$")
 """Values that depend on the time of the request."""
-REMOVED_KEYS = (r" deceivable: False became '\(missing\)'$",)
-NEW_DEFAULTS = (r"^ /tenants tenants quotas \S+ limit: None became",)
-"""What changes for a platform that did not have `defaults: v0.5`."""
+RELEASE_CHANGES = (
+    r" deceivable: False became '\(missing\)'$",
+    r" remedies command: '.*\btrial .*' became '.*\breplay-test ",
+    r"^ /tenants tenants quotas \S+ limit: None became",
+)
+"""A removed key, renamed commands, and the default quotas, which apply beside the named ones."""
 
 
 @dataclass(frozen=True)
@@ -290,7 +293,7 @@ def assert_preserved(state, release, expected_changes=()):
     eventually(
         lambda: list(find_losses(state, {path: release.get(path) for path in state})),
         until=lambda losses: all(
-            any(re.search(each, loss) for each in (*REMOVED_KEYS, *expected_changes)) for loss in losses
+            any(re.search(each, loss) for each in (*RELEASE_CHANGES, *expected_changes)) for loss in losses
         ),
     )
 
@@ -406,7 +409,7 @@ def test_data_folder_and_backup_of_0_3_0_open(tmp_path):
     state, token = save_state(old)
 
     with current.start() as new:
-        assert_preserved(state, new, NEW_DEFAULTS)
+        assert_preserved(state, new)
         continue_work(new, token)
 
     restore_backup(current, state)
