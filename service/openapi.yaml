@@ -5,6 +5,7 @@ paths:
     post:
       operationId: send
       summary: Send an event
+      security: [{token: []}, {}]
       description: |
         The `status` of the response depends on the kind of event, shown in parentheses below. The "function fields" are `service_name`, `image_uri`,
         `revision` and `url`, plus `content_hash` and `build_id` if the platform built the image.
@@ -92,6 +93,7 @@ paths:
     post:
       operationId: sendEvents
       summary: Send an event
+      security: [{token: []}, {}]
       description: |
         A request can have at most 256 headers with a total size of 64 KiB. The headers must arrive within 10 s, and the body within 30 s. Bodies
         larger than 256 KiB are parsed one at a time.
@@ -129,18 +131,21 @@ paths:
     post:
       operationId: sendCloudEvents
       summary: Send an event
+      security: [{token: []}, {}]
       responses: *event_responses
       requestBody: *structured_event
   /cloudevents:
     post:
       operationId: sendCloudevents
       summary: Send an event
+      security: [{token: []}, {}]
       responses: *event_responses
       requestBody: *structured_event
   /build:
     post:
       operationId: sendBuild
       summary: Send an event
+      security: [{token: []}, {}]
       responses: *event_responses
       requestBody: *structured_event
   /foreign-events:

@@ -14,9 +14,13 @@ from tests.automation import factories
 
 START_EPOCH = 1_769_860_800  # seconds since 1970
 KNATIVE = "lambda-tp1-parser1-0000"
-SUCCESS_RESPONSE = FunctionResponse(
-    status=200, headers={"ce-type": "io.knative.lambda.response.success"}, body=b"{}"
-)
+RESPONSE_HEADERS = {
+    "ce-specversion": "1.0",
+    "ce-id": "response-1",
+    "ce-source": "io.knative.lambda/lambda-tp1-p1",
+    "ce-type": "io.knative.lambda.response.success",
+}
+SUCCESS_RESPONSE = FunctionResponse(status=200, headers=RESPONSE_HEADERS, body=b"{}")
 
 
 class Killed(BaseException):

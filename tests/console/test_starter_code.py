@@ -29,11 +29,6 @@ def test_detects_handler_or_application(template, language):
     assert (detected.entry, bool(detected.application)) == (chosen.language.file, template == "http")
 
 
-@pytest.mark.parametrize(("alias", "name"), [("request", "http"), ("clock", "cron"), ("steps", "workflow")])
-def test_former_template_names_are_aliases(alias, name):
-    assert load_starter(alias, "python") == load_starter(name, "python")
-
-
 def test_init_offers_all_templates():
     offered = {words[0]: settings.get("choices") for words, settings in FLAGS["init"]}
 

@@ -28,9 +28,7 @@ async def populated_platform(folder, **changes):
     world.select_function("globex/reports")
     await world.deploy()
     # Send it over HTTP, so that the message is stored with its plan until approval.
-    world.plan_id = (await Client(world.app).post_event(deletion("globex/reports"), "/events")).json()[
-        "plan_id"
-    ]
+    world.plan_id = (await Client(world.app).post_event(deletion("globex/reports"), "/")).json()["plan_id"]
     return world
 
 

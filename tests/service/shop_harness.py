@@ -17,7 +17,7 @@ from automation.invocations.statistics import DailyCounts, History, HourlyCounts
 from automation.invocations.subscribers import Subscription
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
-from tests.automation.fakes import KNATIVE, START_EPOCH
+from tests.automation.fakes import KNATIVE, RESPONSE_HEADERS, START_EPOCH
 from tests.service.rest_harness import RestHarness
 
 PAGE = "/console/functions/shop/prices"
@@ -152,7 +152,9 @@ async def shop(folder, others, **changes):
 
 
 def set_function_response(world, status, **fields):
-    headers = {"ce-type": f"{TYPE_PREFIX}response.{'error' if 'error' in fields else 'success'}"}
+    headers = RESPONSE_HEADERS | {
+        "ce-type": f"{TYPE_PREFIX}response.{'error' if 'error' in fields else 'success'}"
+    }
     body = json.dumps({"functionName": "prices", **fields}).encode()
     world.functions.answer = FunctionResponse(status=status, headers=headers, body=body)
 

@@ -17,9 +17,9 @@ from tests.service.shop_harness import WORKS, FakeInvocationHistory, ShopHarness
 PAYROLL, HELLO = FunctionId("shop", "payroll"), FunctionId("acme", "hello")
 ACME, SHOP = "acme-0123456789abcdef", "shop-0123456789abcdef"
 TOKEN_FILE = (
-    "name=root rights=deploy,approve",
-    f"{ACME} name=amy rights=deploy,approve tenant=acme",
-    f"{SHOP} name=sam rights=deploy,approve tenant=shop",
+    "name=root rights=deploy,approve,tokens",
+    f"{ACME} name=amy rights=deploy,approve,tokens tenant=acme",
+    f"{SHOP} name=sam rights=deploy,approve,tokens tenant=shop",
 )
 CORRELATION_ID = "order-4711"
 

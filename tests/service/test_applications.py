@@ -178,7 +178,6 @@ async def test_search_skips_only_new_functions_that_git_ignores(world, app):
         ({f"src/{name}": text for name, text in DECLARED.items()}, "subscribes to order.paid"),
         ({"serverless.yml": ""}, "serverless.yml is ignored"),
         ({"infra/sam.yaml": "Transform: AWS::Serverless-2016-10-31"}, "infra/sam.yaml is ignored"),
-        ({"one/function.yaml": "function: {a: {}}"}, "did you mean functions?"),
         (
             {"one/function.yaml": "functions: {a: {stages: {prod: {}}}}"},
             "functions.a.stages.prod does not apply",

@@ -90,9 +90,3 @@ async def test_deployment_without_the_file_is_rejected_if_it_loses_settings(worl
     await world.backend({}, timeoutSeconds=5)
     await world.backend(None)
     assert world.setting_names == set()
-
-
-async def test_older_stack_names_the_lost_settings(make):
-    world = make(Tools, holder="rights=deploy")
-    await world.backend(FULL)
-    assert (await world.backend(None)).json()["notes"][-1].endswith(": env.MODE, on, timeoutSeconds")

@@ -266,6 +266,6 @@ async def test_operator_learns_whom_an_event_without_a_tenant_reaches(make):
 
     assert (await publish("chain")).json()["takers"] == ["acme/parser", "shop/parser"]
     assert "names no tenant" in error_text(await publish("other"), 400)
-    assert "acme" not in (await publish("chain", {})).text
+    assert "acme" not in error_text(await publish("chain", {}), 401)
     world.write_tokens("rights=deploy tenant=acme")
-    assert "shop" not in error_text(await publish("chain"), 403)
+    assert (await publish("chain")).json()["takers"] == ["acme/parser"]

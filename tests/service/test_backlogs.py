@@ -65,7 +65,9 @@ def deployed(make, neighbours):
     async def deploy(settings=AMQP, **parts):
         url = neighbours.server.url
         parts = {"delivery_reports": HttpDeliveryReports(url), "broker": FailFastSink(url, 5, 2)} | parts
-        world = make(settings=settings, parts=parts, dead_letters_url=url, console=True)
+        world = make(
+            holder="rights=deploy", settings=settings, parts=parts, dead_letters_url=url, console=True
+        )
         await world.deploy()
         world.automation.subscribers.put(world.function, Subscription('[{"type": "order.paid"}]'))
         return world

@@ -149,6 +149,8 @@ async def test_function_follows_a_tenant_record_that_another_tool_has_restored(w
     reconciler = create_reconciler(world.parts, world.automation.process_observation)
     for _ in range(2):
         reconciler.run_once()
+    world.ready()
+    reconciler.run_once()
 
     assert not world.parts.state(APP).suspended
 

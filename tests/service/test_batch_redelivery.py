@@ -11,7 +11,10 @@ from tests.service.messages import TYPE_PREFIX, batch, event
 from tests.waiting import eventually_async
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
-IMAGE = {"type": "image", "image": {"repository": "registry.test/knative-lambdas", "tag": "v1"}}
+IMAGE = {
+    "type": "image",
+    "image": {"repository": "registry.test/knative-lambda-tenants-local/tp1/app", "tag": "v1"},
+}
 
 
 class Replica(World):

@@ -6,7 +6,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable
 from components.manifests.function import revision_tag
 from tests.service.durable_helpers import CODE, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
-from tests.service.rest_harness import OTHER_DIGEST, RestHarness, client_of
+from tests.service.rest_harness import OTHER_DIGEST, client_of
 from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.virtual_clock
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.virtual_clock
 @pytest.fixture
 async def world(make):
     """A run waits on revision 1, which cannot start."""
-    world = make(RestHarness)
+    world = make(holder="rights=deploy")
     handler = await deploy_refunds(world)
     world.ready()
     world.run = await start_waiting_run(client_of(world))

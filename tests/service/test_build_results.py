@@ -75,7 +75,7 @@ class BuildPod:
 
 @pytest.fixture
 def world(make):
-    return make(settings={"tenants": ISOLATED})
+    return make(holder="rights=deploy")
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ def test_only_full_nodes_and_quotas_are_a_shortage(pods, revisions, shortage):
 
 @pytest.fixture
 def world(make):
-    world = make()
+    world = make(holder="rights=deploy")
     world.specify(image="registry.test/other:1", function=FUNCTION)
     world.ready(function=FUNCTION)
     world.parts.capacity.list_rejected_revisions = lambda: [define_revision()]

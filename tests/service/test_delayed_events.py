@@ -24,7 +24,8 @@ RATE = 10
 
 @pytest.fixture
 def world(make):
-    world = make(settings={"tenants": TenantSettings(quotas=json.dumps({"acme": {"eventsPerSecond": RATE}}))})
+    quotas = {"acme": {"eventsPerSecond": RATE}, "shop": {"eventsPerSecond": None}}
+    world = make(settings={"tenants": TenantSettings(quotas=json.dumps(quotas))})
     world.write_tokens(*TOKEN_FILE)
     world.automation.subscribers.put(FunctionId("acme", "mail"), Subscription('[{"type": "order.paid"}]'))
     return world

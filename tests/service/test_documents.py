@@ -25,7 +25,8 @@ SPECIFICATION = "@asyncapi/specs@6.11.1"
 AWS = ("/2015-03-31/", "/2025-12-01/")  # which documents its own API
 
 
-async def test_openapi_matches_routes(client):
+async def test_openapi_matches_routes(serve):
+    client = serve(console=False)
     document = await client.json("/openapi.json")
 
     paths = document["paths"]

@@ -32,6 +32,7 @@ from tests.service.messages import (
     with_duplicate_header,
     with_headers,
 )
+from tests.service.rest_harness import bearer
 from tests.waiting import eventually_async
 
 ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
@@ -126,7 +127,9 @@ REJECTED = [
 ]
 
 
-async def test_accepts_every_path_and_encoding(client, automation):
+async def test_accepts_every_path_and_encoding(serve, automation, tokens):
+    client = serve(api_tokens_file=tokens)
+    client.headers.update(bearer("deployer"))
     paths = ["/", "/events", "/cloud-events", "/cloudevents", "/build"]
     for name, message in [*ACCEPTED.items(), *((path, binary()) for path in paths)]:
         assert (await client.post_event(message, name if name in paths else "/")).status_code == 200, name

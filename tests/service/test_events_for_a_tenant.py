@@ -109,8 +109,9 @@ async def test_promotion_and_shared_source_still_work(world):
     assert (await world.command("function.deploy", {"spec": spec}, NAME, thirdpartyid="acme")).is_success
 
 
-async def test_operator_still_chooses_source_image_and_secrets(make):
-    world = make(Backend, holder="name=backend rights=deploy")
+async def test_operator_of_trusting_tenants_chooses_source_image_and_secrets(make):
+    settings = {"tenants": TenantSettings(isolation=False), "functions": FunctionSettings(own_secrets=False)}
+    world = make(Backend, holder="name=backend rights=deploy", settings=settings)
     world.store.objects[world.settings.source_bucket, "global/parser/parser/parser.py"] = b"def handler(e): 1"
     image = {"type": "image", "image": {"repository": f"{world.settings.registry}/ours", "tag": "1"}}
 

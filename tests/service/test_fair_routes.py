@@ -34,7 +34,7 @@ from service.route_policy import (
 from service.routes.routing import Endpoint, build_routes
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import TOKEN
-from tests.service.tenant_harness import ACME, HELLO, SHOP, TOKEN_FILE, client_for, two_tenants
+from tests.service.tenant_harness import ACME, HELLO, SHOP, client_for, two_tenants
 from tests.service.test_tenant_routes import REQUESTS, name_of
 
 pytestmark = pytest.mark.virtual_clock
@@ -58,7 +58,6 @@ IS_BUSY_TENANT = contextvars.ContextVar("is_busy_tenant", default=False)
 @pytest.fixture
 async def world(tmp_path):
     async with two_tenants(tmp_path, read_rate=READ_RATE) as world:
-        world.write_tokens(*(line.replace("rights=", "rights=tokens,") for line in TOKEN_FILE))
         yield world
 
 

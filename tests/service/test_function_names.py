@@ -28,7 +28,7 @@ TAKEN, FALLBACK = PREVIEW.name, PRODUCTION.renamed().name
 
 @pytest.fixture
 def world(make):
-    return make()
+    return make(holder="rights=deploy")
 
 
 def deploy(world, function):
@@ -225,7 +225,8 @@ async def test_plan_of_a_renamed_function_is_listed_and_rejected(make):
 
 
 async def test_renamed_function_may_not_run_the_images_of_the_other(world):
-    world.reconfigure(build=replace(world.settings.build, source_place=naming.OWN))
+    build = replace(world.settings.build, source_place=naming.OWN)
+    world.reconfigure(build=build, tenants=replace(world.settings.tenants, isolation=False))
     record_as_earlier_release(world, PREVIEW)
 
     def run_image_of(name):

@@ -115,7 +115,7 @@ async def call(world, body, **attributes):
         f"{TYPE_PREFIX}invoke.sync", {"payload": {}}, subject="tp1/p1", correlationid="order-17"
     )
 
-    response = await client_of(world).post_event(sent, "/events")
+    response = await client_of(world, bearer("deployer")).post_event(sent, "/events")
 
     assert (response.status_code, response.content) == (200, message["content"])
     assert message["headers"].items() <= dict(response.headers).items()
@@ -266,7 +266,7 @@ async def test_only_permanent_rejections_become_dead_letters(sink, automation):
     for path, message, status in [
         ("/", binary(), 503),
         ("/", {"content": b"{}"}, 400),
-        *[(path, binary(data={}), 400) for path in ("/events", "/build")],
+        *[(path, binary(data={}), 401) for path in ("/events", "/build")],
     ]:
         assert ((await sink.broker.post_event(message, path)).status_code, sink.requests) == (status, [])
 

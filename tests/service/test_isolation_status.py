@@ -76,7 +76,7 @@ def test_smoke_test_waits_for_the_first_check(environment, seconds, is_verified)
             "tenant_isolation": "enforced" if time.monotonic() > checked_at else "unknown",
         }
 
-    service = Mock(get=lambda path: {"environment": environment}, find_as=read_status)
+    service = Mock(get=lambda path: {"environment": environment}, get_as=read_status)
     service.settings.stage = ""
 
     with expect_error("" if is_verified else "not known", NotVerified):

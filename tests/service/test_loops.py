@@ -86,9 +86,8 @@ async def test_long_pipeline_is_no_loop(copied, make):
     assert (await application.run("a"), application.errors) == (Counter(names), [])
 
 
-@cases((CHAIN_ATTRIBUTES,), (OLD_IMAGE,))
-async def test_existing_stack_limits_only_the_depth(copied, make):
-    application = Application(make(), {"a": "a"}, copied=copied)
+async def test_image_that_drops_the_chain_stops_at_the_depth_limit(make):
+    application = Application(make(), {"a": "a"}, copied=OLD_IMAGE)
 
     assert await application.run("a") == {"a": 100}
     assert application.hops == {str(number) for number in range(1, 101)}

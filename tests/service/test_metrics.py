@@ -148,7 +148,8 @@ async def test_alert_series_exist_before_first_event(accept, client):
     assert "process_resident_memory_bytes" in response.text
 
 
-async def test_request_labels_never_come_from_senders(serve, client):
+async def test_request_labels_never_come_from_senders(serve):
+    client = serve(allows_anonymous_events=True)
     await client.post_event(binary(), "/events")
     await client.post_event(binary("made.up"), "/events", ce_id=None)
     await client.post_event(binary("made.up"))

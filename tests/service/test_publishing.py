@@ -240,4 +240,4 @@ async def test_running_function_follows_the_key(make):
 
     control_plane = f"http://knative-lambda-builder.{world.settings.namespace}.svc.cluster.local"
     assert switch(ISOLATED) == (f"{control_plane}:8081{PUBLISH}", f"{control_plane}:8082{DELIVER}")
-    assert switch(TenantSettings()) == (world.settings.delivery.broker_uri, None)
+    assert switch(TenantSettings(isolation=False)) == (world.settings.delivery.broker_uri, None)

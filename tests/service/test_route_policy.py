@@ -25,6 +25,11 @@ from tests.service.messages import OLDER, STRUCTURED, TYPE_PREFIX, alone_in_a_ba
 from tests.service.rest_harness import TOKEN_LINES, bearer
 
 REQUIRED_PERMISSIONS = {
+    "tokens": """
+        GET /tokens
+        POST /tokens
+        DELETE /tokens/{token_id}
+    """,
     "nothing": """
         GET /health
         GET /healthz
@@ -103,9 +108,6 @@ REQUIRED_PERMISSIONS = {
         DELETE /tenants/{third_party_id}/secrets/{key}
         DELETE /stages/{third_party_id}
         DELETE /tenants/{tenant}
-        GET /tokens
-        POST /tokens
-        DELETE /tokens/{token_id}
         GET /console/call
         POST /console/call
         GET /console/events
@@ -406,7 +408,7 @@ async def test_only_broker_may_send_unsigned_custom_events(taken, world):
 
 
 async def test_signed_paths_without_broker_port(signing):
-    worlds = functools.cache(signing)
+    worlds = functools.cache(functools.partial(signing, allows_anonymous_events=True))
     for signed, port, address, status in [
         (EVENT_PATHS, 8080, "/", 401),
         (EVENT_PATHS, 8080, "/foreign-events", 401),  # where `/` is signed, no Broker delivers

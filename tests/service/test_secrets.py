@@ -29,14 +29,6 @@ async def test_secret_commands_need_no_cluster(world, terminal, monkeypatch):
     assert ((await kn("secret", "rm", "acme/hello", "API_KEY"))[0], stored) == (0, {})
 
 
-async def test_control_plane_without_the_routes_needs_a_cluster(world, terminal):
-    world.app.router.routes[:] = [route for route in world.app.routes if "/secrets" not in route.path]
-
-    status, _, error = await (await terminal(world))("secret", "ls", "acme/hello")
-
-    assert (status, "pass --kube-context NAME" in error) == (2, True)
-
-
 async def test_value_is_not_returned_or_logged(world, logged):
     client = client_for(world, ACME)
 

@@ -225,7 +225,7 @@ async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged
         addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in restricted_ports.values())]
         for path, statuses in [
             ("foreign-events", [404, 404, 403, 400, 404]),
-            ("events", [400, 400, 403, 404, 401]),
+            ("events", [401, 401, 403, 404, 401]),
         ]:
             actual = [await status_of("POST", f"{address}/{path}", tmp_path) for address in addresses]
             assert actual == statuses, "400 is said of an empty event"

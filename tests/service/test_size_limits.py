@@ -152,7 +152,7 @@ async def test_ingress_checks_sizes(make_event, status, monkeypatch):
 @pytest.mark.parametrize("mode", [binary, structured])
 @pytest.mark.parametrize("path", ["/events", "/publish/acme/mail"])
 async def test_control_plane_checks_attributes(make, mode, path):
-    world = make(max_body_bytes=MAX_API_BYTES)
+    world = make(holder="rights=deploy", max_body_bytes=MAX_API_BYTES)
     world.automation.subscribers.put(MAIL, Subscription(json.dumps([{"type": PAID}])))
     world.automation.lookups.is_pod_of = AsyncMock(return_value=True)
 

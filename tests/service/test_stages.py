@@ -50,7 +50,8 @@ async def send(world, kind, name, data, token=TOKEN, **attributes):
 
 
 async def deploy(world, name, token=TOKEN, ttl=None, attributes=None, **spec):
-    source = {"type": "image", "image": {"repository": f"{world.settings.registry}/acme/app", "tag": "1"}}
+    repository = world.own_repository(FunctionId(*name.split("/")).owner)
+    source = {"type": "image", "image": {"repository": repository, "tag": "1"}}
     data = {"spec": {"source": source, **spec}, **({"ttl_seconds": ttl} if ttl else {})}
     return await send(world, f"{TYPE_PREFIX}command.function.deploy", name, data, token, **(attributes or {}))
 

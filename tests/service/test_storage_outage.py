@@ -19,7 +19,7 @@ def cut_off(*stores):
 
 
 async def test_custom_events_are_accepted_and_routed_without_the_storage(make):
-    world = make()
+    world = make(holder="rights=deploy")
     await world.deploy()
     world.automation.subscribers.put(FunctionId("tp1", "mail"), Subscription('[{"type": "order.paid"}]'))
     world.automation.lookups.is_pod_of = AsyncMock(return_value=True)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.virtual_clock
 @pytest.fixture
 def world(make, program):
     world = make(console=True, gates=GATES, dead_letters_url=program.url)
-    world.write_tokens(*TOKEN_FILE, "deployer-0123456789 name=dan rights=deploy")
+    world.write_tokens(*TOKEN_FILE, "deployer-0123456789 name=dan rights=deploy,tokens")
     return world
 
 

@@ -23,7 +23,7 @@ from runtimes.python.wrapper.publishing import encode_event
 from runtimes.python.wrapper.replies import _wrap_result
 from runtimes.python.wrapper.results import to_json
 from service.http.event_data import parse_structured
-from tests.automation.fakes import Broker
+from tests.automation.fakes import RESPONSE_HEADERS, Broker
 from tests.automation.outbox_harness import NEVER_OPEN
 from tests.automation.tables import cases
 from tests.service.messages import CALL, START, TYPE_PREFIX, binary, event, raw, structured, with_headers
@@ -69,7 +69,7 @@ class Hops:
     async def report(self, result):
         """Deliver the JSON text of a return value as the Broker does, and return both callbacks."""
         body = f'{{"contextId":"c","result":{_wrap_result(result)}}}'.encode()
-        self.world.functions.answer = FunctionResponse(status=200, headers={"ce-type": SUCCESS}, body=body)
+        self.world.functions.answer = FunctionResponse(status=200, headers=RESPONSE_HEADERS, body=body)
         for message in with_data(SUCCESS, body, source="network.notifi.tp1", subject="p1"):
             assert (await client_of(self.world, {}).post_event(message, "/")).status_code == 200
         outcome, callback = self.backend.sent[-1], self.scheduler.sent[-1]

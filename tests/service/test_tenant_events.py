@@ -4,6 +4,7 @@ import base64
 import json
 import re
 import uuid
+from dataclasses import replace
 
 import pytest
 
@@ -17,7 +18,7 @@ from components.settings.identity import tenant_problem
 from components.settings.token_rules import token
 from service.auth.sessions import Sessions
 from service.auth.tokens import RIGHTS, Holder, Tokens
-from tests.service.clients import Client
+from tests.service.clients import Client, error_text
 from tests.service.messages import DELETE, KEY, START, TYPE_PREFIX, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_harness import bearer
 from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
@@ -84,7 +85,6 @@ async def test_event_cannot_name_the_code_image_or_secret_of_another_tenant(worl
     registry, uploads = world.settings.registry, world.settings.context_bucket
     before = world.snapshot_all()
     for kind, data, problem in [
-        (START, {}, "all tenants share the default location"),
         (START, {"s3_prefix": "third-party/shop/parser/hello/"}, "source location"),
         (START, {"s3_prefix": "global/parser/hello/"}, "source location"),
         (
@@ -92,7 +92,6 @@ async def test_event_cannot_name_the_code_image_or_secret_of_another_tenant(worl
             {"s3_prefix": "third-party/shop/parser/hello/"},
             "source location",
         ),
-        (f"{TYPE_PREFIX}command.build.retry", {"s3_bucket": uploads}, "names no source location"),
         (DEPLOY, source("s3", bucket=uploads, key="build-context/hello/acme2/code/0"), "source location"),
         (DEPLOY, source("s3", bucket=uploads, key="code/fn-shop-payroll/0.tar.gz"), "source location"),
         (
@@ -101,7 +100,7 @@ async def test_event_cannot_name_the_code_image_or_secret_of_another_tenant(worl
             "image",
         ),
         (DEPLOY, source("image", repository=f"{registry}/kaniko-cache", tag="layer"), "image"),
-        (DEPLOY, source("image", repository=f"{registry}/acme2/app", tag="1"), "image"),
+        (DEPLOY, source("image", repository=world.own_repository("acme2"), tag="1"), "image"),
         (
             DEPLOY,
             source("image", repository=f"{registry.partition(':')[0]}:443/knative-lambdas", tag="1"),
@@ -132,6 +131,17 @@ async def test_overridden_variable_cannot_name_the_secret_of_another_tenant(send
     assert (response.status_code, "Secrets of tenant acme" in response.text) == (403, True), response.text
 
 
+async def test_credential_cannot_read_the_folder_that_trusting_tenants_share(world, send):
+    world.reconfigure(tenants=replace(world.settings.tenants, isolation=False))
+    world.create_app()
+
+    for kind, data in [
+        (START, {}),
+        (f"{TYPE_PREFIX}command.build.retry", {"s3_bucket": world.settings.context_bucket}),
+    ]:
+        assert "names no source location" in error_text(await send(kind, data), 403)
+
+
 async def test_tenant_deploys_its_own_code_images_and_secrets(world, send):
     world.store.objects[world.settings.source_bucket, "third-party/acme/parser/hello/parser.py"] = (
         b"def handler(e): pass"
@@ -140,7 +150,7 @@ async def test_tenant_deploys_its_own_code_images_and_secrets(world, send):
         (DEPLOY, {"spec": INLINE | secret_variable("function-acme-hello")}),
         (START, {"s3_prefix": "third-party/acme/parser/hello/"}),
         (f"{TYPE_PREFIX}command.build.retry", {}),
-        (DEPLOY, source("image", repository=f"{world.settings.registry}/acme/app", tag="1")),
+        (DEPLOY, source("image", repository=world.own_repository("acme"), tag="1")),
         (DELETE, {}),
     ]:
         response = await send(kind, data)

@@ -289,6 +289,8 @@ async def test_durable_run_stops_after_its_current_step_and_resumes(world):
     await world.settle()
     await world.put_tenant("shop", suspended=False)
     await world.settle()
+    world.ready()
+    await world.settle()
     await wait_for_state(world.api, run, "succeeded")
 
 

@@ -145,29 +145,14 @@ async def test_tenants_command_shows_usage_and_limits(world, terminal):
     await send(world)
     kn = await terminal(world)
 
-    assert [line.split() for line in (await kn("tenants"))[1].splitlines()[1:]] == [
-        [
-            "acme",
-            "1/3",
-            "10",
-            "0/100",
-            "0",
-            "0/10",
-            "0.1/2",
-            "1/1",
-            "0/1",
-            "1000",
-            "1280",
-            "0",
-            "0",
-            "active",
-        ],
-        ["idle", "0/0", "0", "0/100", "0", "0/10", "0/2", "0/1", "0/1", "0", "0", "0", "0", "active"],
-        ["shop", "1/3", "10", "0/100", "1", "0/10", "0/2", "0/1", "0/1", "1000", "1280", "1", "0", "active"],
+    assert [" ".join(line.split()) for line in (await kn("tenants"))[1].splitlines()[1:]] == [
+        "acme 1/3 10/500 0/100 0 0/10 0.1/2 1/1 0/1 1000/52000 1280/69632 0/4096 0/10 active",
+        "idle 0/0 0/500 0/100 0 0/10 0/2 0/1 0/1 0/52000 0/69632 0/4096 0/10 active",
+        "shop 1/3 10/500 0/100 1 0/10 0/2 0/1 0/1 1000/52000 1280/69632 1/4096 0/10 active",
     ]
     await asyncio.sleep(WINDOW_SECONDS)
     (acme,) = json.loads((await kn("tenants", "--tenant", "acme", "-o", "json"))[1])
-    assert acme["quotas"]["instances"] == {"used": 10, "limit": None}
+    assert acme["quotas"]["instances"] == {"used": 10, "limit": 500}
     assert acme["quotas"]["eventsPerSecond"] == {"used": 0, "limit": 2}
     assert (await client_for(world, ACME).json("/tenants"))["tenants"] == [acme]
     assert await client_for(world, ACME).status("/tenants?third_party_id=shop") == 404

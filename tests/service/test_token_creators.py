@@ -33,7 +33,7 @@ EARLIER_FIELDS = {"id", "hash", "name", "issuer", "rights", "tenant", "created_b
 @pytest.fixture
 def world(make):
     world = make(console=True, gates=GATES)
-    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy")
+    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy,tokens")
     return world
 
 
@@ -64,13 +64,13 @@ async def forget_creators(world):
     [
         (None, [], None),
         (None, [f"{DAN} name=dan rights=read tenant=acme"], (["read"], "acme")),
-        (None, [f"{DAN} name=dan rights=deploy,approve"], (DEPLOYS, None)),
-        (None, [f"{ROTATED} name=dan rights=deploy"], (DEPLOYS, None)),
-        (None, [f"{DAN} name=daniel rights=deploy"], (DEPLOYS, None)),
-        (None, [f"{ROTATED} name=daniel rights=deploy"], None),
-        (None, [f"{ROTATED} name=dan rights=deploy", f"{DAN} name=dan rights=read"], (["read"], None)),
-        ("acme..pr-*", [f"{DAN} name=dan rights=deploy tenant=acme"], (DEPLOYS, "acme..pr-*")),
-        ("acme", [f"{DAN} name=dan rights=deploy tenant=shop"], None),
+        (None, [f"{DAN} name=dan rights=deploy,tokens,approve"], (DEPLOYS, None)),
+        (None, [f"{ROTATED} name=dan rights=deploy,tokens"], (DEPLOYS, None)),
+        (None, [f"{DAN} name=daniel rights=deploy,tokens"], (DEPLOYS, None)),
+        (None, [f"{ROTATED} name=daniel rights=deploy,tokens"], None),
+        (None, [f"{ROTATED} name=dan rights=deploy,tokens", f"{DAN} name=dan rights=read"], (["read"], None)),
+        ("acme..pr-*", [f"{DAN} name=dan rights=deploy,tokens tenant=acme"], (DEPLOYS, "acme..pr-*")),
+        ("acme", [f"{DAN} name=dan rights=deploy,tokens tenant=shop"], None),
     ],
 )
 async def test_chain_follows_its_creator_in_the_stack(world, tenant, lines, expected):
@@ -79,16 +79,16 @@ async def test_chain_follows_its_creator_in_the_stack(world, tenant, lines, expe
     world.write_tokens(*TOKEN_FILE, *lines)
     assert [await access_of(world, token) for token in chain] == [expected, expected]
 
-    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy")
+    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy,tokens")
     assert await access_of(world, chain[1]) == (DEPLOYS, tenant)
 
 
 async def test_unnamed_creator_is_identified_by_its_value(world, terminal):
-    world.write_tokens("rights=deploy", f"{DAN} rights=deploy")
+    world.write_tokens("rights=deploy,tokens", f"{DAN} rights=deploy,tokens")
     _, token, err = await (await terminal(world))("token", "create", "ci")
     assert ("your token has no name" in err, await whoami_status(world, token.strip())) == (True, 200)
 
-    world.tokens.write_text(f"{DAN} rights=deploy")
+    world.tokens.write_text(f"{DAN} rights=deploy,tokens")
 
     response = await client_for(world, token.strip()).get("/whoami")
     assert (response.status_code, "its creator unnamed is no longer valid" in response.text) == (401, True)
@@ -98,7 +98,11 @@ async def test_session_follows_the_creator(world):
     [token] = await create_chain(world, DAN, "ci")
     await sign_in(browser := browser_of(world), token["token"])
 
-    for line, status in ((f"{ROTATED} name=dan rights=deploy", 200), (f"{DAN} name=dan", 403), ("", 401)):
+    for line, status in (
+        (f"{ROTATED} name=dan rights=deploy,tokens", 200),
+        (f"{DAN} name=dan", 403),
+        ("", 401),
+    ):
         world.write_tokens(*TOKEN_FILE, line)
         assert (await browser.get("/console/new")).status_code == status
 
@@ -142,7 +146,7 @@ async def test_revocation_names_and_ends_the_descendants(world, terminal):
 
 async def test_restricted_creator_still_sees_and_revokes_its_tokens(world):
     [token] = await create_chain(world, DAN, "ci")
-    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy tenant=acme")
+    world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy,tokens tenant=acme")
     client = client_for(world, DAN)
 
     assert [each["tenant"] for each in (await client.get("/tokens")).json()["tokens"]] == ["acme"]

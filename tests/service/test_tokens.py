@@ -40,11 +40,12 @@ def client(serve, tokens, signatures):
     return serve(api_tokens_file=tokens, signatures=signatures)
 
 
-async def test_no_credential_files_closes_rest_but_not_events(serve):
+async def test_no_credential_files_closes_rest_and_events_of_isolated_tenants(serve):
     assert "set API_TOKENS_FILE" in error_text(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
-    without_keys = serve(signatures=SignatureSettings(paths=("/events",)))
-    for headers in ({}, bearer("deployer")):
-        assert (await without_keys.post_event(binary(), "/events", **headers)).status_code == 200
+    for is_trusting, status in ((False, 401), (True, 200)):
+        client = serve(signatures=SignatureSettings(paths=("/events",)), allows_anonymous_events=is_trusting)
+        for headers in ({}, bearer("deployer")):
+            assert (await client.post_event(binary(), "/events", **headers)).status_code == status
 
 
 async def test_rejects_request_without_known_token(client, tokens):
@@ -180,11 +181,11 @@ async def test_anonymous_senders_see_no_private_data(make):
         world.ready()
         await deployer.post_event(structured(**command("service.update", {"spec": {"env": env}})))
     world.fail(failure)
-    world.put(b"def handler(event):\n    return 'new'\n", parser="draft")
+    world.put(b"def handler(event):\n    return 'new'\n")
 
     for sent, detail in [
         (command("service.update", {"spec": {"env": {"PRICES": "none"}}}, dryrun=True), value),
-        (command("build.start", {"s3_prefix": "global/parser/draft/"}, dryrun=True), code),
+        (command("build.start", {}, dryrun=True), code),
         (command("function.rollback", {"revision": 1}, dryrun=True), value),
         (command("function.rollback", {"revision": 9}), "allowed: 1"),
         (command("build.retry", {"build_id": "build-0"}), "only the latest build"),

@@ -13,6 +13,7 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 from automation.assembly import assemble
 from automation.dependencies import utc_now
 from automation.errors import DependencyUnavailable
+from components.settings.tenants import TenantSettings
 from service import app
 from service.__main__ import create_tracer
 from service.config.settings import read
@@ -37,7 +38,8 @@ def collector():
 
 @pytest.fixture
 def world(tmp_path):
-    (world := World(tmp_path)).put()
+    # The tests post build results themselves, as only trusting tenants may.
+    (world := World(tmp_path, tenants=TenantSettings(isolation=False))).put()
     return world
 
 

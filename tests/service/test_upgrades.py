@@ -16,6 +16,7 @@ from automation.runs.record import TriggeringEvent, milliseconds
 from automation.source import language_versions
 from kn_lambda.commands import upgrade
 from kn_lambda.errors import Exit
+from tests.automation.factories import verified
 from tests.kn_lambda.cli_helpers import commit, containing, write_files
 from tests.service.clients import error_text
 from tests.service.messages import TYPE_PREFIX
@@ -64,7 +65,8 @@ class Fleet(Platform):
         for state in states:
             function, test = state.function, state.replay_test
             if function in self.broken and state.build.is_live:
-                self.do(BuildFailed(meta=self.meta("build.failed"), function=function, message="no index"))
+                failure = BuildFailed(meta=self.meta("build.failed"), function=function, message="no index")
+                self.do(verified(failure))
             elif test and test.is_running:
                 ended = ReplayTestEnded(id=test.id, verdict=self.verdicts.get(function, SAME))
                 self.automation.process_observation(function, ended)
@@ -189,7 +191,7 @@ async def test_skips_with_the_reason(files, reason, world, write):
 async def test_promoted_image_is_upgraded_and_a_prebuilt_one_is_skipped(world):
     await world.deploy_old(f"--runtime {OLD} --stage staging --ttl 1h")
     await world.deploy_old("--from-stage staging")
-    await world.kn(f"deploy two --image {world.parts.settings.registry}/other:1 --no-wait")
+    await world.kn(f"deploy two --image {world.own_repository('acme')}:1 --no-wait")
     world.settle()
 
     report = await world.upgrade()
@@ -296,7 +298,7 @@ async def test_any_change_supersedes_an_upgrade_and_gets_nothing_of_it(change, w
         await send(world, UPDATE, "acme/one", {"spec": {"env": {"A": "1"}}})
     elif change == "image":
         image = f"{world.parts.settings.image_repository}:acme-one-0123abcd"
-        world.do(BuildComplete(meta=world.meta("build.complete"), function=ONE, image_uri=image))
+        world.do(verified(BuildComplete(meta=world.meta("build.complete"), function=ONE, image_uri=image)))
     elif change == "delayed":
         world.do(FunctionDeploy(meta=earlier, function=ONE, code={"handler.py": handler(10).encode()}))
     else:

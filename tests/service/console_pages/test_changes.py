@@ -172,7 +172,7 @@ async def test_new_function_deploys_from_template(author, hello):
         ("event", "typescript", "handler.ts", 'name="on" value="order.created"'),
         ("cron", "nodejs", "handler.js", 'name="schedule" value="0 * * * *"'),
         ("workflow", "go", "handler.py", "aws-durable-execution-sdk-python=="),
-        ("request", "python", "handler.py", 'name="template" value="http"'),
+        ("http", "python", "handler.py", 'name="template" value="http"'),
         ("poem", "cobol", "handler.py", "Hello, "),
     ]:
         assert_shows(

@@ -68,7 +68,8 @@ async def test_static_files_are_immutable_and_need_console(reader, serve):
 
     assert ("text/css" in headers["content-type"], "immutable" in headers["cache-control"]) == (True, True)
     assert await reader.status("/console/static/none.css") == 404
-    assert (await serve().status("/console"), await serve().status(address)) == (404, 404)
+    without_console = serve(console=False)
+    assert (await without_console.status("/console"), await without_console.status(address)) == (404, 404)
 
 
 async def test_list_shows_states_filters_and_paginates(ann):
@@ -192,7 +193,7 @@ def test_locates_step_in_code_by_name(texts, place):
 
 
 async def test_platform_page_suggests_doctor_on_failure(reader, empty):
-    await reader.post_event(binary(data={}), "/events")
+    await reader.post_event(binary(data={}))
     page = await reader.get(PLATFORM)
     assert_shows(
         page, "This replica ready", "storage available", "Processed 0 Rejected 1 Rate limited 0 Failed 0"

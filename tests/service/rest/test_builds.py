@@ -69,7 +69,7 @@ async def test_lists_filters_and_reads_builds(world, client):
     assert (await client.json("/builds", limit=1))["count"] == 1
 
     build = await client.json(paths["failed"])
-    assert build["image_uri"].startswith("registry.test/knative-lambdas:tp1-p1-")
+    assert build["image_uri"].startswith("registry.test/knative-lambdas:tp1-p1_")
     assert (build["status"], build["reason"], build["exit_code"]) == ("failed", "oom", 137)
     assert (build["duration"] >= 0, build["logs_preview"]) == (True, LOG.decode())
 

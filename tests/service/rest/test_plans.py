@@ -29,7 +29,7 @@ def world(make):
 async def deploy(world, name):
     """Deploy an image: that takes half the time of a build."""
     world.select_function(name)
-    await world.send(world.function_deploy(image="registry.test/a:1"))
+    await world.send(world.function_deploy(image=f"{world.own_repository()}:1"))
 
 
 async def create_pending_deletions(world, *names):
