@@ -8,13 +8,11 @@ from typing import Final
 from components.manifests.knative import DISRUPTION_BUDGETS
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.network import read_service_variable
 from engine.kubernetes.readiness.rules import condition
 from kn_common.kubernetes_client.rest import Forbidden
 
 DRAINS: Final = "node drains"
 NODES: Final = "nodes"
-DELIVERY: Final = "high availability"
 
 
 def check_budgets(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -50,15 +48,3 @@ def check_nodes(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Fin
                 f"the node {name} is not ready: {ready.get('message') or ready['status']}",
                 f"restart it; if it is shut down for good, release its pods: kubectl delete node {name}",
             )
-
-
-def check_delivery(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Note that Triggers are a single point of failure in an environment that has replicas otherwise."""
-    has_broker = any(manifest["kind"] == "Broker" for manifest in manifests)
-    if has_broker and read_service_variable(manifests, "ENVIRONMENT") in ("stg", "prd"):
-        yield Finding(
-            DELIVERY,
-            State.NOTE,
-            "with Triggers, the loss of one node can stop the events of all functions for six minutes",
-            "use eventingDelivery=amqp; for a running environment, see docs/operations/event-delivery.md",
-        )

@@ -67,7 +67,6 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     nodes.DOCKER_DESKTOP: nodes.check_docker_desktop,
     nodes.AUTOPILOT: nodes.check_autopilot,
     availability.DRAINS: availability.check_budgets,
-    availability.DELIVERY: availability.check_delivery,
     volumes.SUBJECT: volumes.check_storage_class,
     "network policies": network.check_policies,
     "Cilium": network.check_cilium,

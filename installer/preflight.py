@@ -8,7 +8,7 @@ from typing import Final
 
 from components.delivery_modes import AMQP
 from components.operator_releases import EVENTING_RABBITMQ
-from doctor import availability, capacity
+from doctor import capacity
 from doctor.cluster import Cluster
 from doctor.command import adapt_commands, format_findings, run_checks
 from doctor.finding import Finding, State
@@ -29,7 +29,7 @@ def check_cluster(session: Session, args: argparse.Namespace, cluster: Cluster) 
     """
     stack = Stack(session)
     findings = _check(stack, cluster)
-    if _list_reasons(findings) and any(manifest["kind"] == "Broker" for manifest in stack.manifests()):
+    if _list_avoidable(findings) and any(manifest["kind"] == "Broker" for manifest in stack.manifests()):
         findings = _offer_amqp(session, args, cluster, findings)
     advice = [finding for finding in findings if finding.state == State.MISSING or finding.remedy]
     if advice:
@@ -51,11 +51,6 @@ def _list_avoidable(findings: Sequence[Finding]) -> list[Finding]:
     return [item for item in findings if item.state == State.MISSING and item.name in _AVOIDED_BY_AMQP]
 
 
-def _list_reasons(findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings for which `amqp` is offered."""
-    return [*_list_avoidable(findings), *(item for item in findings if item.name == availability.DELIVERY)]
-
-
 def _offer_amqp(
     session: Session, args: argparse.Namespace, cluster: Cluster, findings: list[Finding]
 ) -> list[Finding]:
@@ -68,7 +63,7 @@ def _offer_amqp(
     offer = f"the stack can run without Knative Eventing, with eventingDelivery={AMQP}"
     if session.terminal.interactive and not args.yes:
         session.terminal.echo()
-        for problem in _list_reasons(findings):
+        for problem in problems:
             label = "Capacity" if problem.name == capacity.SUBJECT else problem.name
             session.terminal.echo(f"{label[0].upper()}{label[1:]}: {problem.found}")
         session.terminal.echo(f"However, {offer}. See docs/operations/event-delivery.md.")

@@ -104,7 +104,12 @@ def golden() -> list[str]:
     """The golden list without what is in AWS, and without what WITHOUT_PODS omits."""
     parts = ("aws:", "knative-lambda:components:Bucket", "knative-lambda:components:Repository")
     rows = GOLDEN.read_text().splitlines()
-    absent = ("platform-image", "platform-roles", "platform-backing-knative-mt-broker")
+    absent = (
+        "platform-image",
+        "platform-network-image",
+        "platform-roles",
+        "platform-backing-knative-mt-broker",
+    )
     return [row for row in rows if not (row.split()[1].startswith(parts) or row.startswith(absent))]
 
 

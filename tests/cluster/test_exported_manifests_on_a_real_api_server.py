@@ -34,6 +34,7 @@ def environment(namespace: str) -> None:
     Network("network", NetworkArgs(namespace=namespace, broker_name="b", rabbitmq_namespace="r"))
     Admission("admission", AdmissionArgs(namespace=namespace, allowed_registries=REGISTRIES))
     broker = BrokerArgs(
+        wait_for_ready=False,
         broker_name="b",
         namespace=namespace,
         rabbitmq_cluster="c",

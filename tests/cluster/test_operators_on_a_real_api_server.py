@@ -36,7 +36,7 @@ settings = PlatformSettings.from_config(pulumi.Config())
 if settings.operators.operators:
     operators = Operators("platform-operators", settings)
     if version := settings.operators.select_knative_version(settings):
-        args = KnativeArgs(replicas=1, eventing=False, version=version, wait_for_ready=True)
+        args = KnativeArgs(replicas=1, eventing=False, version=version)
         Knative("knative", args, pulumi.ResourceOptions(transformations=[operators.add_dependency]))
     operators.finish([])
 else:

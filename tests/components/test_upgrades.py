@@ -201,7 +201,12 @@ def service(passphrase, key, tokens):
         keys = AccessArgs(namespace="default", access_key_id="id", secret_access_key=secret(key))
         given = dict.fromkeys(NAMES.split(), "x")
         given |= {"passphrase": secret(passphrase), "api_tokens": secret(tokens)}
-        given |= {"namespace": "default", "environment": "dev", "capacity": CAPACITIES["dev"]}
+        given |= {
+            "namespace": "default",
+            "environment": "dev",
+            "capacity": CAPACITIES["dev"],
+            "wait_for_ready": False,
+        }
         Service("s", ServiceArgs(**given, secret_versions=Access("a", keys).secret_versions))
 
     return program

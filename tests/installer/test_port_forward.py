@@ -1,5 +1,6 @@
 """The replacement of `kubectl port-forward` selects ports, and reports missing ones, as kubectl does."""
 
+import re
 import sys
 from types import SimpleNamespace
 
@@ -47,11 +48,11 @@ def test_avoids_the_pod_of_a_lost_node():
 
 
 @pytest.mark.parametrize("service_ports", [{"http": 80}, {"http": 80, "api": API_HTTP}])
-def test_tunnel_recognizes_the_error_for_a_missing_port(service_ports, monkeypatch):
+def test_error_names_a_missing_port(service_ports, monkeypatch):
     monkeypatch.setattr(port_forward, "connect_api", lambda _: make_api(service_ports, {"http": 8080}))
     monkeypatch.setattr(sys, "argv", ["", "port-forward", "service/control-plane", f":{API_HTTP}"])
 
-    assert port_forwarding._NO_SUCH_PORT.search(port_forward.main())
+    assert re.search(f"does not have a (service port {API_HTTP}|named port 'api')", port_forward.main())
 
 
 def test_error_of_the_tunnel_omits_warnings(tmp_path, monkeypatch):

@@ -7,7 +7,7 @@ import shlex
 
 import pytest
 
-from doctor import availability, capacity, command
+from doctor import capacity, command
 from doctor.finding import Finding, State
 from engine.cli import terminal
 from engine.cli.exit_codes import CliError
@@ -96,16 +96,3 @@ def test_prints_notes_that_have_a_remedy_and_continues(open_session, capsys, mon
     check(session)
 
     assert capsys.readouterr().out.split() == ["note", "gateway", "is", "elsewhere", "move", "it"]
-
-
-@pytest.mark.parametrize(
-    ("environment", "reply", "mode"),
-    [("stg", "yes", "amqp"), ("stg", "", None), ("stg", None, None), ("dev", "yes", None)],
-)
-def test_offers_amqp_for_high_availability(open_session, capsys, monkeypatch, environment, reply, mode):
-    monkeypatch.setattr(command, "_CHECKS", {availability.DELIVERY: availability.check_delivery})
-
-    check(open_session(reply, environment=environment))
-
-    assert open_session().file.config.get("knative-lambda:eventingDelivery") == mode
-    assert ("the loss of one node" in capsys.readouterr().out) == (environment == "stg")

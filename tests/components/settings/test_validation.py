@@ -89,7 +89,7 @@ gitopsSecurityResources=Kustomization -> not a Flux resource; use .* Kind/name o
 gitopsSecurityResources=Kustomization/ -> is not a Flux resource
 gitopsSecurityResources=Kustomization/a/b/c -> is not a Flux resource
 gitopsTokenSecret=A -> gitopsTokenSecret is 'A': expected 1 to 63
-identityIssuer=https://dex.test + identityAudience=me + identityRights={"*": "read"} + serviceConsole=false -> only the
+identityIssuer=https://d.io + identityAudience=a + identityRights={"*":"read"} + serviceConsole=false -> only
 identityIssuer=http://dex.test -> identityIssuer is .*expected an https URL without a query
 identityIssuer=https://dex.test?a=b -> identityIssuer is .*expected an https URL without a query
 identityIssuer=https://dex.test -> identityIssuer, identityAudience and identityRights must be set together
