@@ -75,7 +75,7 @@ SEQUENCES = {
         "application; release file:api=v2; undo; outage",
     ),
     "exit code 0 means that the requested state holds": (
-        "application; release file:api=v2 --try --no-wait; step --no-wait; revert",
+        "application; release file:api=v2 --replay-test --no-wait; step --no-wait; revert",
         "application --gate; release file:api=v2; revert",
         "application; release file:api=v2 --canary=10; release",
         "application; release file:api=v2 file:mail=v2; debug @api; undo",

@@ -15,7 +15,7 @@ import pytest
 from components.manifests import consumer, rabbitmq_topology
 from components.manifests.control_plane_variables import ControlPlaneVariables
 from components.manifests.dead_letters import rejected_events_trigger
-from components.settings.delivery import RESPONSES, DeliverySettings
+from components.settings.delivery import EVENT_TYPES, RESPONSES
 from kn_common.ports import reserve_port
 from kn_common.variables import to_variables
 from local import stack_configuration
@@ -118,7 +118,7 @@ def amqp(folder, request, backend_url="", **replay_variables):
             "EVENTS_QUEUE": ARGS.events_queue,
             "PREFETCH": str(consumer.PREFETCH),
             "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
-            "SUBSCRIBER_TYPES": ",".join((*DeliverySettings().event_types, *RESPONSES)),
+            "SUBSCRIBER_TYPES": ",".join((*EVENT_TYPES, *RESPONSES)),
             "SUBSCRIBER_URL": f"{session.addresses.service}/",
             "NAMESPACE": NAMESPACE,
             "FUNCTION_URL": session.addresses.gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),

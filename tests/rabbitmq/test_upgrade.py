@@ -12,7 +12,7 @@ import pytest
 
 from components.manifests import consumer, rabbitmq_topology
 from components.manifests.function import START_EVENT
-from components.settings.delivery import RESPONSES, DeliverySettings
+from components.settings.delivery import EVENT_TYPES, RESPONSES
 from kn_common.ports import reserve_port
 from local.emulator.addresses import NAMESPACE, Addresses
 from tests.e2e.platforms import test_upgrade as upgrade
@@ -69,7 +69,7 @@ def start_release(rabbit, vhost, variables, as_consumer):
                 "PORT": str(consumer_port),
                 "PREFETCH": str(consumer.PREFETCH),
                 "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
-                "SUBSCRIBER_TYPES": ",".join((*DeliverySettings().event_types, *RESPONSES)),
+                "SUBSCRIBER_TYPES": ",".join((*EVENT_TYPES, *RESPONSES)),
                 "SUBSCRIBER_URL": f"{running.url}/",
                 "NAMESPACE": NAMESPACE,
                 "FUNCTION_URL": gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),

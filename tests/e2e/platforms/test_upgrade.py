@@ -360,7 +360,7 @@ def run_side_by_side(old, new, expired_token):
 
     old.kn("restart fresh")
     assert new.get("/functions/acme/fresh")["configuration"]["retry_attempts"] == 2
-    old.kn(f"restart globex/{RENAMED}")
+    old.kn(f"restart globex/{RENAMED} --no-wait")
     assert "suspended" in new.kn(f"invoke globex/{RENAMED}", status=Exit.UNREACHABLE)
     new.kn("tenant resume globex")
     eventually(lambda: not new.is_suspended(f"globex/{RENAMED}"))
