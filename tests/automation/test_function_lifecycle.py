@@ -10,6 +10,7 @@ from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
 from components.settings.builds import BuildSettings
+from components.settings.tenants import TenantSettings
 from kn_common.state_storage import locks
 from kn_common.state_storage.stack_names import StackRef
 from tests.automation import factories
@@ -40,6 +41,7 @@ async def test_builds_and_deploys_by_digest(world):
     outputs = {name: value for name, value in world.engine.outputs(STACK).outputs.items() if name != "record"}
     ids = {"third_party_id": "tp1", "parser_id": "p1", "service_name": "lambda-tp1-p1"}
     assert outputs.pop("template")
+    assert outputs.pop("tenant_isolation") == "true"
     assert outputs == {**ids, "job_name": job["name"], "phase": "updating", "image": image, "url": URL}
     assert (await world.send(world.delete())).status == "deleted"
     assert (world.cluster.objects, world.contexts()) == ({}, [])
@@ -72,7 +74,7 @@ async def test_notices_and_rejected_events_create_no_stack(world):
     with expect_error("spec.source.image"):
         await world.send(world.function_deploy(image="elsewhere.test/x:1"))
     with expect_error("is not in the platform's repository registry"):
-        await world.send(factories.complete(image_uri="elsewhere.test/x:1"))
+        await world.send(factories.verified(factories.complete(image_uri="elsewhere.test/x:1")))
     world.store.objects.clear()
     with pytest.raises(SourceNotFound):
         await world.send(world.build_start())
@@ -94,7 +96,8 @@ def test_redelivery_finishes_partial_deletion(world):
     assert (world.do(event).status, len(world.contexts())) == ("skipped", 1), "the next build keeps its code"
 
 
-def test_uses_reported_image_without_registry_or_build(world):
+def test_uses_reported_image_without_registry_or_build(make_world):
+    world = make_world(tenants=TenantSettings(isolation=False))
     meta = world.meta("build.complete")
     world.do(BuildComplete(meta=meta, function=world.function, image_uri=f"{OURS}:by-hand"))
     assert world.container()["image"] == f"{OURS}:by-hand"

@@ -19,7 +19,7 @@ from tests.automation.factories import dry
 from tests.automation.tables import cases
 
 HOST = "tp1-p1.fn.example.com"
-IMAGE = "registry.test/other:1"
+IMAGE = "registry.test/knative-lambda-tenants-local/tp1/other:1"
 PRIVATE = Configuration(http=True)
 ANONYMOUS = Configuration(http=True, public=Public())
 SECRETS = tuple(SecretVariable(name=name, secret="function-keys", key=name) for name in ("A", "B"))

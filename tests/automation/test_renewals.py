@@ -31,7 +31,7 @@ from tests.automation.tables import cases
 
 pytestmark = each_engine
 
-IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
+IMAGE, OTHER_IMAGE = (f"registry.test/knative-lambda-tenants-local/tp1/other:{tag}" for tag in "12")
 SANDBOX = TenantSettings(placement='{"*": {"runtimeClassName": "gvisor"}}')
 GATES = GateSettings(rules='[{"name": "all", "when": {"kinds": ["Service"]}}]')
 

@@ -50,7 +50,9 @@ def test_forced_deployment_creates_revision(running):
 
 
 def test_restart_does_not_affect_build(running):
-    started = running.specify(source_prefix="global/parser/p1/", configuration=Configuration(max_scale=3))
+    started = running.specify(
+        source_prefix="third-party/tp1/parser/p1/", configuration=Configuration(max_scale=3)
+    )
     restart(running)
     assert running.recorded.deployment.configuration.max_scale is None
     running.complete(started)

@@ -19,6 +19,7 @@ from automation.source.image_layers import (
     NotReplaceable,
     PushedImage,
 )
+from components.manifests import registry_proxy
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
@@ -49,10 +50,17 @@ def change(world, number=1, **fields):
     return world.start(**fields)
 
 
+def list_arguments(world):
+    """Return the Job's arguments after the context, with the repository in place of the registry proxy."""
+    proxied = f"{registry_proxy.ADDRESS}/{registry_proxy.IMAGE}"
+    return [
+        each.replace(proxied, world.settings.image_repository) for each in world.container("Job")["args"][1:]
+    ]
+
+
 def reused(world):
     """Return the image that the Job reuses, or None if the Job builds."""
-    container = world.container("Job")
-    return None if container["image"] == KANIKO else container["args"][1]
+    return None if world.container("Job")["image"] == KANIKO else list_arguments(world)[0]
 
 
 async def test_code_change_reuses_image_through_job(deployed):
@@ -63,7 +71,7 @@ async def test_code_change_reuses_image_through_job(deployed):
     reply, container = change(world), world.container("Job")
     assert REUSES in reply.message
     assert container["image"] == "registry.test/monitor:1"
-    assert container["args"][1:] == [FIRST, reply.fields["image_uri"]]
+    assert list_arguments(world) == [FIRST, reply.fields["image_uri"]]
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00+00:00"}
     unreported = BuildObjects({**world.cluster.the("Job"), "status": {"conditions": [failed]}}, ())
     assert overdue_result(unreported, NOW).function == world.function
@@ -131,9 +139,9 @@ def test_failed_reuse_falls_back_to_build(failure, then, deployed):
 def test_go_change_uses_cached_compiler(reuse, deployed):
     go = b"package parser\n\nfunc Handler(event any) (any, error) { return 1, nil }\n"
     world = deployed(reuse, code={"parser.go": go})
-    (keeper,) = world.cluster.the("Job")["spec"]["template"]["spec"]["initContainers"]
+    *_, keeper = world.cluster.the("Job")["spec"]["template"]["spec"]["initContainers"]
     started = world.specify(code={"parser.go": go + b"// changed\n"})
-    assert world.container("Job")["args"][1:] == [FIRST, started.fields["image_uri"], keeper["args"][0]]
+    assert list_arguments(world) == [FIRST, started.fields["image_uri"], keeper["args"][0]]
     assert world.fail_build(started, exit_code=EXIT_COMPILE_ERROR).status == "build_failed"
     assert "Job" not in world.cluster.kinds(), "a build would find the same error, later"
 

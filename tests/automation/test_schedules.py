@@ -160,7 +160,8 @@ def test_cron_jobs_of_isolated_tenants_still_send_to_the_consumer(amqp):
     assert plain_values(sender(amqp))["BROKER_URL"] == amqp.settings.delivery.broker_uri
 
 
-def test_switch_to_amqp_moves_schedules_and_broker_url_but_keeps_the_trigger(world):
+def test_switch_to_amqp_moves_schedules_and_broker_url_but_keeps_the_trigger(make_world):
+    world = make_world(tenants=TenantSettings(isolation=False))  # An isolated function has no Broker's URL.
     deploy(world)
     delivery = replace(world.settings.delivery, broker_uri="http://consumer.test")
     world.reconfigure(switching_to="amqp", delivery=delivery)

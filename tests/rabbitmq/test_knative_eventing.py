@@ -152,10 +152,10 @@ async def test_builds_invokes_and_rebuilds_function(platform, broker, witness, t
         broker.deliver(declared["spec"]["delivery"], dead_letters)
         for platform_trigger in (await client.api("GET", TRIGGERS))["items"]:
             broker.subscribe(platform_trigger, platform_trigger["spec"]["subscriber"]["uri"])
-        function = await build_and_wait(client, broker, folder, CODE.format(1))
+        await build_and_wait(client, broker, folder, CODE.format(1))
         path = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
         triggers = await eventually_async(lambda: client.api("GET", path), until=lambda found: found["items"])
-        broker.subscribe(triggers["items"][0], function["status"]["url"], proxy=platform.addresses.gateway)
+        broker.subscribe(triggers["items"][0], triggers["items"][0]["spec"]["subscriber"]["uri"])
         broker.subscribe(trigger_for_type("answers", RESPONSE_TYPE), dead_letters)
 
         await send(broker, "parser.start", traceparent=TRACE)
@@ -176,7 +176,7 @@ async def test_subscribed_event_invokes_function(platform, broker, witness, tmp_
         broker.deliver(declared["spec"]["delivery"], dead_letters)
         for platform_trigger in (await client.api("GET", TRIGGERS))["items"]:
             broker.subscribe(platform_trigger, platform_trigger["spec"]["subscriber"]["uri"])
-        function = await build_and_wait(client, broker, folder, SUBSCRIBER_CODE)
+        await build_and_wait(client, broker, folder, SUBSCRIBER_CODE)
         async with aiohttp.ClientSession() as http:
             command = {"Ce-Specversion": "1.0", "Ce-Id": "on", "Ce-Type": UPDATE, "Ce-Source": "ci"}
             command["Ce-Subject"] = f"{TENANT}/{PARSER}"
@@ -185,7 +185,7 @@ async def test_subscribed_event_invokes_function(platform, broker, witness, tmp_
                 assert response.status == 200, await response.text()
         path = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
         (function_trigger,) = (await client.api("GET", path))["items"]
-        broker.subscribe(function_trigger, function["status"]["url"], proxy=platform.addresses.gateway)
+        broker.subscribe(function_trigger, function_trigger["spec"]["subscriber"]["uri"])
         broker.subscribe(trigger_for_type("answers", "invoice.made"), dead_letters)
 
         paid = {"Ce-Type": "order.paid", "Ce-Source": "shop", "Ce-Subject": "grün 17", "traceparent": TRACE}

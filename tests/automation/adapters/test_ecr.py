@@ -183,16 +183,19 @@ def isolated(cloud, make_world):
 
 
 async def test_prebuilt_image_is_deployed_by_digest_without_a_gate(cloud, isolated):
-    cloud.create_repository(repositoryName="tp1/shop")
-    digest, image = push(cloud, "v1", "tp1/shop"), f"{REGISTRY}/tp1/shop:v1"
+    cloud.create_repository(repositoryName="knative-lambda-tenants-dev/tp1/shop")
+    digest, image = (
+        push(cloud, "v1", "knative-lambda-tenants-dev/tp1/shop"),
+        f"{REGISTRY}/knative-lambda-tenants-dev/tp1/shop:v1",
+    )
     await isolated.send(isolated.function_deploy(image=image))
     assert isolated.container()["image"] == f"{image}@{digest}"
 
 
 async def test_prebuilt_image_keeps_its_tag_without_permission(between, isolated):
     between.fail("POST", "/", between.respond_with(400, DENIED))
-    await isolated.send(isolated.function_deploy(image=f"{REGISTRY}/tp1/shop:v1"))
-    assert isolated.container()["image"] == f"{REGISTRY}/tp1/shop:v1"
+    await isolated.send(isolated.function_deploy(image=f"{REGISTRY}/knative-lambda-tenants-dev/tp1/shop:v1"))
+    assert isolated.container()["image"] == f"{REGISTRY}/knative-lambda-tenants-dev/tp1/shop:v1"
 
 
 @cases("tp2/shop", "tp1-other/shop", "knative-lambdas")

@@ -26,19 +26,21 @@ from tests.automation.functions.scenarios import configure
 from tests.automation.tables import cases, expect_error
 from tests.components.examples import BUILD
 
-ISOLATED = TenantSettings(isolation=True)
+ISOLATED, TRUSTING = TenantSettings(isolation=True), TenantSettings(isolation=False)
 SOURCES = FunctionSettings(image_sources=("registry.test", "registry.test/shared", "ghcr.io/us"))
+TENANTS = "registry.test/knative-lambda-tenants-dev"
 ECR = "123456789012.dkr.ecr.us-west-2.amazonaws.com"
 ISOLATION = BuildIsolation(results_url="http://service/build-results", private_bases=("registry.test/tp1",))
 
 
 @cases(
-    ("registry.test/tp1/app:1", True),
+    (f"{TENANTS}/tp1/app:1", True),
+    ("registry.test/tp1/app:1", False),
     (f"registry.test/shared/app@{DIGEST}", True),
     ("ghcr.io/us/app:1", True),
-    ("registry.test/bank/app:1", False),
-    ("registry.test/tp1-x/app:1", False),
-    ("registry.test:443/bank/app:1", False),
+    (f"{TENANTS}/bank/app:1", False),
+    (f"{TENANTS}/tp1-x/app:1", False),
+    ("registry.test:443/knative-lambda-tenants-dev/bank/app:1", False),
     ("registry.test/team/functions:tp1-parser1-0123abcd-4567cdef", False),
     (f"registry.test/team/functions@{DIGEST}", False),
     (f"registry.test/tp1/cache@{DIGEST}", False),
@@ -73,24 +75,15 @@ def test_similar_names_share_no_secret_and_no_tag(tenant, name, other_tenant, ot
     assert not other.startswith(own[:-8])
 
 
-@cases(
-    ({"buildSourcePlace": "own", "functionOwnSecrets": "true"}, ""),
-    ({"buildSourcePlace": "own-first"}, "buildSourcePlace is 'own-first', but tenantIsolation is true"),
-    ({"functionOwnSecrets": "false"}, "functionOwnSecrets is false, but tenantIsolation is true"),
-)
-def test_conflicting_stack_keys_are_errors(keys, problem):
-    PlatformSettings.parse({"environment": "local", **keys})
-    if problem:
-        with pytest.raises(SettingsError, match=problem):
-            PlatformSettings.parse({"environment": "local", "tenantIsolation": "true", **keys})
-    else:
-        assert PlatformSettings.parse(
-            {"environment": "local", "tenantIsolation": "true", **keys}
-        ).tenants.isolation
+def test_shared_secrets_need_tenants_that_trust_each_other():
+    keys = {"environment": "local", "functionOwnSecrets": "false"}
+    assert not PlatformSettings.parse(keys | {"tenantIsolation": "false"}).functions.own_secrets
+    with pytest.raises(SettingsError, match="functionOwnSecrets is false, but isolated tenants cannot share"):
+        PlatformSettings.parse(keys)
 
 
 def test_running_function_keeps_image_and_rolls_back(tmp_path):
-    world = World(tmp_path, build_limit=0, environment="dev", build=BuildSettings())
+    world = World(tmp_path, build_limit=0, environment="dev", build=BuildSettings(), tenants=TRUSTING)
     world.put()
     world.roll_out()
     first = world.container()["image"]
@@ -103,7 +96,7 @@ def test_running_function_keeps_image_and_rolls_back(tmp_path):
 
     assert world.container()["image"] == first
     with pytest.raises(InvalidEvent, match="allowed: third-party/tp1/parser/p1/"):
-        world.start(source_prefix="global/parser/p1/")
+        world.start(source_prefix="global/parser/p1/", may_read_shared=False)
     world.store.objects[world.settings.source_bucket, "third-party/tp1/parser/p1/parser.py"] = CODE + b"#\n"
     world.start()
     assert (world.recorded.reuse, world.recorded.built.base_layers_hash == earlier_base) == (None, False)
@@ -125,11 +118,11 @@ def test_private_bases_exclude_other_tenants():
 
     bases = tenant_images.list_private_bases("acme", settings(functions=SOURCES, build=build))
 
-    assert bases[:2] == ("registry.test/acme", "registry.test/bases/python")
+    assert bases[:2] == (f"{TENANTS}/acme", "registry.test/bases/python")
     assert {"registry.test/shared", "ghcr.io/us", "registry.test/public.ecr.aws/docker/library/node"} < set(
         bases
     )
-    assert not image_names.is_under("registry.test/bank/app", bases)
+    assert not image_names.is_under(f"{TENANTS}/bank/app", bases)
 
 
 @pytest.mark.parametrize(

@@ -24,6 +24,7 @@ from tests.automation.memory_stores import MemoryStore
 from tests.automation.tables import cases, expect_error
 
 SHARED, OWN = "global/parser/parser1/", "third-party/tp1/parser/parser1/"
+ELSEWHERE = "third-party/tp1/parser/p1/v2/"
 AUTO = frozenset({"handler"})
 
 
@@ -221,13 +222,13 @@ def test_start_command_applies_to_later_builds_until_it_is_removed(world):
 
 
 @cases(
-    elsewhere={"source_bucket": "elsewhere", "source_prefix": "code/", "priority": "high"},
+    elsewhere={"source_bucket": "elsewhere", "source_prefix": ELSEWHERE, "priority": "high"},
     python={"code": {"main.py": CODE, "requirements.txt": b"six\n", "lib/tool.sh": b"#!/bin/sh\n"}},
     nodejs={"code": {"index.js": b"exports.handler = () => 7\n"}},
     dockerfile={"code": {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"}},
 )
 def test_retries_build_original_code(source, world):
-    world.store.objects["elsewhere", "code/parser.py"] = CODE + b"# elsewhere"
+    world.store.objects["elsewhere", f"{ELSEWHERE}parser.py"] = CODE + b"# elsewhere"
     world.fail_build(first := world.specify(**source))
     second = world.start(retry=True, reason="the mirror is back")
     assert world.describe()["events"][0]["reason"] == "the mirror is back"
@@ -241,8 +242,8 @@ def test_retries_build_original_code(source, world):
 @cases(({"language": "python"}, "parser.py", CODE), ({}, "Dockerfile", b"FROM scratch\n"))
 def test_retry_with_new_source_replaces_code(fields, name, data, world):
     world.fail_build(first := world.specify(code={"index.js": b"exports.handler = 7"}, runtime="nodejs24"))
-    world.store.objects["elsewhere", f"code/{name}"] = data
-    other = world.start(retry=True, source_bucket="elsewhere", source_prefix="code/", **fields)
+    world.store.objects["elsewhere", ELSEWHERE + name] = data
+    other = world.start(retry=True, source_bucket="elsewhere", source_prefix=ELSEWHERE, **fields)
     assert other.fields["content_hash"] != first.fields["content_hash"]
 
 
@@ -315,7 +316,8 @@ def test_dockerfile_build_has_no_handler(world):
     assert "HANDLER" not in world.cluster.the("ConfigMap")["data"]
     for event in (world.build_start(), world.rollback("1"), world.build_start(retry=True, force=True)):
         assert deployed_handler(world, event, **dockerfile, server_py=b"serve(2)\n") is None
-    assert deployed_handler(world, world.build_start(), **dockerfile, parser_py=CODE) == "parser.handler"
+    assert deployed_handler(world, world.build_start(), **dockerfile, parser_py=CODE) is None, "it is kept"
+    assert deployed_handler(world, world.build_start(), parser_py=CODE) == "parser.handler"
     code = {
         **dockerfile,
         "go.mod": b"module shop\n",

@@ -9,6 +9,7 @@ from automation.functions.admission import admit, list_notes, validate_build_ima
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
+from components.settings.tenants import TenantSettings
 from tests.automation.environments import settings
 from tests.automation.factories import DIGEST, REPOSITORY, complete, deploy
 from tests.automation.functions.scenarios import configure
@@ -19,6 +20,7 @@ CONNECTIONS = json.dumps({"orders-db": "postgres.data.svc:5432", **TENANT_CONNEC
 FUNCTION_SETTINGS = FunctionSettings(
     own_secrets=True, connections=CONNECTIONS, image_sources=("ghcr.io/us/", "m.test/ours")
 )
+TRUSTING = TenantSettings(isolation=False)
 STRICT = settings(functions=FUNCTION_SETTINGS, storage=StorageSettings(endpoint="http://minio.test:9000"))
 
 
@@ -37,25 +39,28 @@ STRICT = settings(functions=FUNCTION_SETTINGS, storage=StorageSettings(endpoint=
     (f"{REPOSITORY}@{DIGEST}", True, False),
     (f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", True, False),
 )
-def test_restricts_images_by_registry_and_owner(name, usually, where_code_is_apart):
+def test_restricts_images_by_registry_and_owner_without_isolation(name, usually, where_code_is_apart):
     for source_place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
         with expect_error("" if allowed else "spec.source.image"):
-            admit(deploy(image=name), replace(STRICT, build=BuildSettings(source_place=source_place)))
+            admit(
+                deploy(image=name),
+                replace(STRICT, tenants=TRUSTING, build=BuildSettings(source_place=source_place)),
+            )
 
 
 @cases(
-    ("", f"{REPOSITORY}:by-hand", f"{REPOSITORY}:by-hand"),
+    ("own-first", f"{REPOSITORY}:by-hand", f"{REPOSITORY}:by-hand"),
     ("own", f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", f"{REPOSITORY}:tp1-parser1-0123abcd"),
     ("own", f"{REPOSITORY}:bank-risk-0123abcd", "push your own images to another repository"),
     ("own", f"{REPOSITORY}@{DIGEST}", "push your own images to another repository"),
-    ("", "elsewhere.test/knative-lambdas:x", "is not in the platform's repository registry"),
-    ("", "registry.test/other:x", "is not in the platform's repository registry"),
-    ("", f"{REPOSITORY}-evil:x", "is not in the platform's repository registry"),
+    ("own-first", "elsewhere.test/knative-lambdas:x", "is not in the platform's repository registry"),
+    ("own-first", "registry.test/other:x", "is not in the platform's repository registry"),
+    ("own-first", f"{REPOSITORY}-evil:x", "is not in the platform's repository registry"),
 )
 def test_unsolicited_result_must_use_own_image(place, image, told):
     with expect_error("" if told.startswith(REPOSITORY) else told):
         event = validate_build_image(
-            complete(image_uri=image), settings(build=BuildSettings(source_place=place))
+            complete(image_uri=image), settings(tenants=TRUSTING, build=BuildSettings(source_place=place))
         )
         assert (event.image_uri, event.image_digest) == (told, None if place == "own" else DIGEST)
 
@@ -73,7 +78,12 @@ NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
 
 
 @cases(
-    (secret("function-other-token"), settings(), ""),
+    (secret("function-other-token"), settings(), ALLOWED),
+    (
+        secret("function-other-token"),
+        settings(tenants=TRUSTING, functions=FunctionSettings(own_secrets=False)),
+        "",
+    ),
     (secret("function-acme-token"), STRICT, ""),
     (secret("function-other-x"), STRICT, f"spec.env.TOKEN: Secret 'function-other-x' {ALLOWED}"),
     (secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),

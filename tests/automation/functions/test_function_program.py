@@ -12,6 +12,7 @@ from components.manifests import function_connections
 from components.manifests.function import container, environment, knative_service, pod_labels, start_trigger
 from components.manifests.kaniko import executor_arguments
 from components.settings.functions import FunctionSettings
+from components.settings.tenants import TenantSettings
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.factories import NOW
@@ -23,6 +24,8 @@ BUILD = factories.build(job="job")
 DEPLOYMENT = Deployment(image="registry.test/functions@sha256:1", handler="parser.handler", deployed_at=NOW)
 SETTINGS = settings(cache_repository="c", pull_secret="pull", push_secret="push", durable_url="http://own")
 TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)
+TRUSTING = TenantSettings(isolation=False)
+"""Events then reach a function without the control plane."""
 
 
 def args(config=SETTINGS, **configuration):
@@ -101,7 +104,9 @@ def test_platform_variables_override_recorded_ones(name, usually, in_durable):
     """Earlier releases allowed specs to set some of them."""
     ways = ({"env": ((name, "theirs"),)}, {"secrets": (SecretVariable(name=name, secret="s", key="k"),)})
     for way, durable in itertools.product(ways, (None, Durable())):
-        function = args(replace(TRACED, function_report_refused=True), durable=durable, **way)
+        function = args(
+            replace(TRACED, tenants=TRUSTING, function_report_refused=True), durable=durable, **way
+        )
         variables = container(function)["env"]
         effective = {
             **environment(function),
@@ -151,7 +156,8 @@ def test_target_burst_capacity_is_set_only_on_request(capacity, annotation):
 
 @cases((None, None, False), (3, 2, False), (1, None, True))
 def test_attempts_select_the_retries_and_the_subscriber_of_the_trigger(attempts, retries, is_relayed):
-    spec = start_trigger(args(retry_attempts=attempts))["spec"]
+    assert "uri" in start_trigger(args(retry_attempts=attempts))["spec"]["subscriber"]
+    spec = start_trigger(args(replace(SETTINGS, tenants=TRUSTING), retry_attempts=attempts))["spec"]
     assert (spec.get("delivery", {}).get("retry"), "uri" in spec["subscriber"]) == (retries, is_relayed)
 
 

@@ -22,7 +22,7 @@ def test_handles_any_termination_message(line, expected):
 
 def test_stored_plan_hides_verdict_error_text():
     line = "calls: the last call fails: KeyError%s in a.py, line 3"
-    ids = {"plan_id": "p", "id": "1", "source": "s", "type": "t", "rules": (), "correlation_id": "c"}
+    ids = {"plan_id": "p", "id": "1", "source": "s", "type": "t", "rules": ("r",), "correlation_id": "c"}
     plan = PendingApproval(
         **ids, changes={}, time=NOW, at=NOW, expires_at=NOW, summary=(line % ": 'ada@example.org'",)
     )

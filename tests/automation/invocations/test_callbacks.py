@@ -24,6 +24,7 @@ from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected
 from automation.runs.callbacks import OutcomeCallbacks
 from components.manifests.invocation_history import HistorySettings
 from components.settings.delivery import DeliverySettings
+from components.settings.tenants import TenantSettings
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.fakes import Broker
@@ -201,4 +202,5 @@ def test_running_function_is_renewed_if_a_callback_needs_that(key, content_hash,
 
     assert is_outdated(function_program(state, settings()).outputs, state, changed) == is_renewed
     assert not is_outdated(function_program(state, changed).outputs, state, changed)
-    assert bool(function_args(state, state.deployment, changed).delivery_url) == (not content_hash)
+    trusting = replace(changed, tenants=TenantSettings(isolation=False))
+    assert bool(function_args(state, state.deployment, trusting).delivery_url) == (not content_hash)

@@ -51,7 +51,7 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
     broker.error = refusal
     delayed = DelayedEvents(MemoryObjects(), Mock(), allow_all, Mock(), REAL.now, REAL)
     events = CustomEventRouter(
-        subscribers, Mock(), delayed, broker, watcher, FunctionTriggers(trigger), letters
+        subscribers, Mock(), delayed, broker, watcher, FunctionTriggers(trigger), letters, on_loop=Mock()
     )
     with contextlib.closing(events):
         try:

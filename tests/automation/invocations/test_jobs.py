@@ -19,6 +19,8 @@ from automation.runs.store import Query, RunStore
 from components.manifests import job_run
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
+from components.settings.tenant_quotas import DEFAULTS
+from components.settings.tenants import TenantSettings
 from kn_common.system import REAL
 from tests.automation import factories
 from tests.automation.conftest import Clock
@@ -32,7 +34,12 @@ RUN = run_id(factories.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
 PERMANENT_FAILURE = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
 NO_QUOTAS = TenantQuotas(
-    settings(), TenantRecords(MemoryObjects(), Mock(), REAL), Mock(), Mock(), Mock(), REAL
+    settings(tenants=TenantSettings(quotas=json.dumps({"*": dict.fromkeys(DEFAULTS)}))),
+    TenantRecords(MemoryObjects(), Mock(), REAL),
+    Mock(),
+    Mock(),
+    Mock(),
+    REAL,
 )
 UNAVAILABLE = DependencyUnavailable("it does not answer")
 

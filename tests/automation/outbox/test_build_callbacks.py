@@ -90,4 +90,4 @@ def test_callback_waits_for_a_replay_test(verdict, errors):
         before=before, after=replace(before, replay_test=test), event=None, now=factories.NOW
     )
 
-    assert resolve_callbacks(change, awaits_readiness=True).errors == errors
+    assert resolve_callbacks(change).errors == errors

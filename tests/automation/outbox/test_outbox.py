@@ -111,6 +111,7 @@ def test_callbacks_reach_every_context_id(world):
     assert world.scheduler.got == []
     world.complete(started)
     world.start(context_id="came late")
+    world.ready()
     world.flush_events()
     callbacks = sorted((callback["contextId"], callback["succeeded"]) for callback in world.scheduler.got)
     assert callbacks == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
@@ -121,6 +122,7 @@ def test_failed_deliveries_do_not_block_others(world):
     world.scheduler.failing = 1.0
     world.complete(world.start(context_id="ctx-1"))
     eventually(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
+    world.ready()
     assert world.outbox.stats().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     assert eventually(lambda: world.scheduler.got)[0]["contextId"] == "ctx-1"

@@ -199,12 +199,13 @@ def test_build_failure_alerts_and_resolves():
     assert rejected.data(Kind.ALERTS)[1] == rejected.data(Kind.ALERTS)[0] | {"severity": "critical"}
 
 
-@cases((BUILT, ""), (replace(FAILED, message="no space"), "no space"))
-def test_scheduler_callback_has_build_outcome(end, why):
+def test_scheduler_callback_reports_a_failed_build_at_once():
     with_context = replace(building(), build=replace(factories.build(), context_id="ctx-7"))
-    callback = {"contextId": "ctx-7", "succeeded": not why, "eventEntries": (), "errorMessage": why}
-    assert Emission(with_context, end).data(Kind.CALLBACKS) == [callback]
-    assert Emission(building(), end).data(Kind.CALLBACKS) == []
+    failed = replace(FAILED, message="no space")
+    callback = {"contextId": "ctx-7", "succeeded": False, "eventEntries": (), "errorMessage": "no space"}
+    assert Emission(with_context, failed).data(Kind.CALLBACKS) == [callback]
+    assert Emission(building(), failed).data(Kind.CALLBACKS) == []
+    assert Emission(with_context, BUILT).data(Kind.CALLBACKS) == [], "the function is not ready yet"
 
 
 def test_finished_build_emits_cdevents():

@@ -72,7 +72,7 @@ async def test_notices_and_late_events_have_empty_plans(world):
     notice = await world.send(dry(Notice(meta=world.meta("job.start"), kind="job.start")))
     assert (notice.status, steps(notice)) == ("planned", {})
     with pytest.raises(SourceNotFound):
-        world.do(dry(world.build_start(source_prefix="nowhere/")))
+        world.do(dry(world.build_start(source_prefix="third-party/tp1/parser/p1/nowhere/")))
     assert world.snapshot_all() == before
 
 

@@ -13,8 +13,8 @@ from components.manifests.invocation_history import HistorySettings
 from components.settings.approval_rules import GateSettings
 from tests.automation.tables import cases
 
-IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
-SOURCE = "global/parser/p1/"
+IMAGE, OTHER_IMAGE = (f"registry.test/knative-lambda-tenants-local/tp1/other:{tag}" for tag in "12")
+SOURCE = "third-party/tp1/parser/p1/"
 GATE = GateSettings(rules=json.dumps([{"name": "answers", "when": {"calls_differ_above": 0}}]))
 FAILS, PASSES = (Verdict(groups=group_findings([(kind, "")])) for kind in ("fails", "same"))
 GOOD, BAD = (Configuration(env=(("RATE", rate),)) for rate in ("19", "0"))

@@ -38,7 +38,7 @@ async def built(world, id="asked", log=b"", **result):
 async def test_chain_is_found_by_digest_and_event(world):
     build, evidence = await built(world), world.evidence
     first = await evidence.of_revision(world.function, 1)
-    location = f"s3://{world.settings.source_bucket}/global/parser/p1/"
+    location = f"s3://{world.settings.source_bucket}/third-party/tp1/parser/p1/"
     assert (first["event"], first["job"]) == (
         REQUEST_EVENT,
         {"name": build.job_name, "build_id": build.build_id},

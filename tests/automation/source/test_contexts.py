@@ -225,7 +225,10 @@ def test_mirror_is_passed_to_package_manager(make, mirror, option):
 
 
 def pod(secret):
-    args = replace(build_args(factories.building(), factories.build(), settings()), packages_secret=secret)
+    args = replace(
+        build_args(factories.building(), factories.build(), settings(environment="local")),
+        packages_secret=secret,
+    )
     return job(args)["spec"]["template"]["spec"]
 
 

@@ -49,17 +49,17 @@ def test_invalid_quotas_are_rejected(table, message):
 
 
 @cases(
-    (TenantSettings(), [None, None, 7, 3, 10, None, None, 100]),
-    (quotas({"functions": 5, "builds": 1}), [5, None, 7, 1, 10, None, None, 100]),
+    (TenantSettings(), [40, 500, 7, 3, 10, 200, 60, 100]),
+    (quotas({"functions": 5, "builds": 1}), [5, 500, 7, 1, 10, 200, 60, 100]),
     (
         quotas({"jobs": 2}, acme={"jobs": None, "publicInstances": 0}),
-        [None, None, 0, 3, None, None, None, 100],
+        [40, 500, 0, 3, None, 200, 60, 100],
     ),
 )
-def test_older_stack_keys_are_the_defaults(tenants, limits):
+def test_named_limits_replace_those_of_other_keys_and_the_defaults(tenants, limits):
     functions = FunctionSettings(public_instances="20,acme=7")
     config = settings(tenants=tenants, functions=functions, third_party_build_limit=3)
-    assert [config.quota_of("acme", quota) for quota in Quota] == [*limits, None, None, None, None]
+    assert [config.quota_of("acme", quota) for quota in Quota] == [*limits, 52_000, 69_632, 4096, 10]
 
 
 def test_function_quota_counts_only_the_tenants_existing_functions(make_world):
@@ -97,6 +97,8 @@ def test_plan_shows_the_quotas_that_a_change_uses(make_world):
     assert [(line["text"], line["attention"]) for line in summary if line["about"] == "quota"] == [
         ("functions: 2 of 2 after this change", True),
         ("instances: 13 of 15 after this change", False),
+        ("cpuMillicores: 1300 of 52000 after this change", False),
+        ("memoryMib: 1664 of 69632 after this change", False),
     ]
     with expect_error("requests 10 and the others use 10; set spec.scaling.maxReplicas to 5"):
         deploy(world, "tp1/b", dry_run=True)

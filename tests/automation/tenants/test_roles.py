@@ -144,10 +144,10 @@ def test_colliding_function_gets_neither_the_role_nor_the_trusted_account(site):
     owner, other = PRODUCTION, PREVIEW
     assert owner.name == other.name
     site.reconfigure(functions=grant({str(owner): SHOP, str(other): ORDERS}))
-    site.specify(function=owner, image=IMAGE)
+    site.specify(function=owner, image=IMAGE.replace("tp1", owner.owner))
     assert list_roles(site) == {owner.name: SHOP}
     site.do(site.delete(function=owner))
-    site.specify(function=other, image=IMAGE)
+    site.specify(function=other, image=IMAGE.replace("tp1", other.owner))
     assert list_roles(site) == {other.renamed().name: ORDERS}
 
 

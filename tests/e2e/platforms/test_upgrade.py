@@ -344,8 +344,9 @@ def add_state(new):
         new.work, {"fresh/handler.py": HANDLER, "fresh/function.yaml": "spec: {retries: {attempts: 2}}"}
     )
     new.kn("deploy fresh")
-    new.kn("tenant suspend globex")
-    eventually(lambda: new.is_suspended(f"globex/{RENAMED}"))
+    new.kn("deploy fresh --tenant initech --env MODE=resumed")
+    new.kn("tenant suspend initech")
+    eventually(lambda: new.is_suspended("initech/fresh"))
     token = new.kn("token create brief --tenant acme --ttl 1s")
     eventually(lambda: new.get("/tokens")["count"] == 1)
     return token
@@ -360,11 +361,11 @@ def run_side_by_side(old, new, expired_token):
 
     old.kn("restart fresh")
     assert new.get("/functions/acme/fresh")["configuration"]["retry_attempts"] == 2
-    old.kn(f"restart globex/{RENAMED} --no-wait")
-    assert "suspended" in new.kn(f"invoke globex/{RENAMED}", status=Exit.UNREACHABLE)
-    new.kn("tenant resume globex")
-    eventually(lambda: not new.is_suspended(f"globex/{RENAMED}"))
-    assert new.invoke(f"globex/{RENAMED}") == "canary"
+    old.kn("restart initech/fresh --no-wait")
+    assert "suspended" in new.kn("invoke initech/fresh", status=Exit.UNREACHABLE)
+    new.kn("tenant resume initech")
+    eventually(lambda: not new.is_suspended("initech/fresh"))
+    assert new.invoke("initech/fresh") == "resumed"
 
     old_cli = replace(new, code=old.code)
     old_cli.kn("deploy plain --env MODE=old-cli")
