@@ -102,8 +102,6 @@ class Stack:
     def _read_aws_names(self) -> dict[str, str]:
         """Return keys for the existing AWS resources, whose names a preview without state cannot know."""
         prefix, config = f"{self.session.project.name}:", self._configuration.plain
-        if not config.get(f"{prefix}defaults"):
-            return {}
         try:
             resources = self.session.stacks.export(self.session.stack)["deployment"].get("resources") or ()
         except (CliError, EngineError):

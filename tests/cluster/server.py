@@ -158,4 +158,6 @@ def collection_of(manifest: Manifest) -> str:
 
 def plural_of(kind: str) -> str:
     """The name of a kind in paths."""
-    return kind.lower()[:-1] + "ies" if kind.endswith("y") else kind.lower() + "s"
+    if kind.endswith("y"):
+        return kind.lower()[:-1] + "ies"
+    return kind.lower() + ("es" if kind.endswith("s") else "s")

@@ -69,7 +69,7 @@ def environment(
     namespace = f"{request.param}-{suffix}"
     stack, config = StackRef("knative-lambda", request.param), {"kubernetes:kubeconfig": real_kubeconfig}
 
-    def up(**settings: str) -> dict[str, int]:
+    def create_program(**settings: str) -> Callable[[], object]:
         given = PlatformSettings.parse(
             {
                 "environment": request.param,
@@ -82,10 +82,13 @@ def environment(
                 **settings,
             }
         )
-        return engine.up(stack, lambda: Platform("platform", given), config=config).changes
+        return lambda: Platform("platform", given)
+
+    def up(**settings: str) -> dict[str, int]:
+        return engine.up(stack, create_program(**settings), config=config).changes
 
     def destroy() -> object:
-        return engine.destroy(stack, config=config)
+        return engine.destroy(stack, program=create_program(), config=config)
 
     try:
         up()
@@ -97,7 +100,7 @@ def environment(
 def test_objects_pass_strict_validation(server: Server, environment: Environment) -> None:
     objects = declared_objects(environment.state, environment.stack)
 
-    assert len(objects) > 100
+    assert len(objects) > 90
     for manifest in objects:
         server.accepts(manifest)
 

@@ -35,6 +35,7 @@ def environment(namespace: str) -> None:
     Admission("admission", AdmissionArgs(namespace=namespace, allowed_registries=REGISTRIES))
     broker = BrokerArgs(
         wait_for_ready=False,
+        shares_triggers=False,  # The Bindings of shared ones need the Broker's UID, which no file has.
         broker_name="b",
         namespace=namespace,
         rabbitmq_cluster="c",
@@ -74,7 +75,7 @@ def declared_content(live: Manifest) -> Manifest:
     return content
 
 
-@pytest.mark.parametrize(("declare", "count"), [(environment, 53), (function, 5)])
+@pytest.mark.parametrize(("declare", "count"), [(environment, 52), (function, 5)])
 def test_exported_manifests_match_stack_objects(
     real_kubeconfig: str,
     server: Server,

@@ -42,7 +42,8 @@ def test_survey_lists_missing_operators():
     ([], [SERVING], 9, 1.23),
     ([], [SERVING, *OWNED], 8, 1.04),
     ([CONTROLLER, running("knative-operator/knative-operator", "x")], [SERVING, *OWNED], 6, 0.93),
-    ([], [eventing(KnativeArgs(replicas=2)), *OWNED], 18, 1.26),
+    ([], [eventing(KnativeArgs(replicas=2, eventing_minimal=False)), *OWNED], 18, 1.26),
+    ([], [eventing(KnativeArgs(replicas=2)), *OWNED], 5, 0.41),
     ([], [SCALED_DOWN, *OWNED], 15, 0.91),
 )
 def test_counts_pods_that_do_not_run_yet(deployments, manifests, pods, cores):
