@@ -36,12 +36,13 @@ args = dataclasses.replace(ARGS, consumer=True)
 print(json.dumps([*topology(args).values(), *connections(args).values()]))
 """
 EXPECTED_CHANGES = (
+    *upgrade.NEW_INSTANCES,
     r"^ /runs(\?third_party_id=(busy|failing)\S+)? (count|continue):",
     r" (last_failure|invocations): None became",
     r"/suspended/parser status backlog events: [05] became 7$",
     r" note: 'Its events are held",
 )
-"""The effects of the messages that are sent after the state is read, and a reworded note."""
+"""The effects of the messages that are sent after the state is read, of isolation, and a reworded note."""
 SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
 
 

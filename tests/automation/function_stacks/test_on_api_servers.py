@@ -136,13 +136,13 @@ def test_lost_service_is_recreated_without_revisions(site):
 
 
 def test_overrides_fields_of_other_managers(site):
-    site.up(running(), function_report_refused=True)
+    site.up(running(), function_log_level="debug")
     ours, path = site.get("configmaps", CONFIG)["data"], site.path("configmaps", CONFIG)
     theirs = {**CONFIG_MAP, "data": ours | {"HANDLER": "x", "MORE": "x"}}
     apply = "application/apply-patch+yaml"
     site.server._send("PATCH", f"{path}?fieldManager=gitops&force=true", theirs, kind=apply)
     site.up(running())
-    assert site.get("configmaps", CONFIG)["data"] == ours | {"REPORT_REFUSED": "", "MORE": "x"}
+    assert site.get("configmaps", CONFIG)["data"] == ours | {"LOG_LEVEL": "info", "MORE": "x"}
 
 
 def test_waits_for_terminating_object(site, monkeypatch):

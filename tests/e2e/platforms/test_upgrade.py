@@ -90,6 +90,12 @@ RELEASE_CHANGES = (
     r"^ /tenants tenants quotas \S+ limit: None became",
 )
 """A removed key, renamed commands, and the default quotas, which apply beside the named ones."""
+NEW_INSTANCES = (
+    r" knative_revision: '\S+' became '",
+    r" healed_at: None became",
+    r" (rollout (began|ready)_at|status conditions since): '\S+' became '",
+)
+"""The functions of a platform without tenant isolation get new Knative Revisions, which are isolated."""
 
 
 @dataclass(frozen=True)
@@ -372,14 +378,14 @@ def run_side_by_side(old, new, expired_token):
     assert old_cli.invoke("plain") == old.invoke("plain") == "old-cli"
 
 
-def restore_backup(current, state):
+def restore_backup(current, state, expected_changes=()):
     """Replace the storage with the old backup, and apply its records as `env restore --from` does."""
     for name in ("buckets", "state"):
         shutil.rmtree(current.data / name)
     shutil.copytree(current.work / "saved-state", current.data / "state")
     with current.start("run_restored_platform") as new:
         paths = filter(re.compile(r"^/(builds/|releases)|/(code|provenance|waiting-runs)$").search, state)
-        assert_preserved({path: state[path] for path in paths}, new)
+        assert_preserved({path: state[path] for path in paths}, new, expected_changes)
         with Service(Settings(server=new.url, token=new.token)) as service:
             plans = restoration.reapply_running(service, restoration.load_plans(service))
             pending = [plan for plan in plans if plan["action"] != "none"]
@@ -410,10 +416,10 @@ def test_data_folder_and_backup_of_0_3_0_open(tmp_path):
     state, token = save_state(old)
 
     with current.start() as new:
-        assert_preserved(state, new)
+        assert_preserved(state, new, NEW_INSTANCES)
         continue_work(new, token)
 
-    restore_backup(current, state)
+    restore_backup(current, state, NEW_INSTANCES)
 
 
 def test_state_of_previous_release_survives_upgrade_and_downgrade(tmp_path):
