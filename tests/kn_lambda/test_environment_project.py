@@ -73,7 +73,7 @@ def test_requirements_file_is_enough_to_run_the_program(create, tmp_path):
         [python, "-c", RUN_WITH_MOCKS], cwd=project, env={}, capture_output=True, text=True
     )
 
-    assert result.stdout == "aws knative-lambda kubernetes\n", result.stderr
+    assert result.stdout == "aws knative-lambda kubernetes pulumi\n", result.stderr
 
 
 def read_requirements(folder):
