@@ -29,6 +29,8 @@ from engine.cli.exit_codes import CliError, Exit, usage_error
 from engine.cli.main import report_error
 from engine.cli.passphrase import find_passphrase
 from engine.cli.session import GlobalFlags, Session
+from engine.errors import EngineError, UpdateFailed
+from engine.state.urns import STACK_TYPE
 from installer.backup_file import Backup, Entry, Origin, read_backup, write_backup
 from installer.backup_secrets import (
     PASSPHRASE_VARIABLE,
@@ -60,7 +62,12 @@ class _Environment:
         try:
             manifests = stack.manifests()
         except UnknownValue as error:
-            manifests = _read_deployed_objects(stack.session, cluster, str(error))
+            namespace = _read_configured_namespace(stack.session, str(error))
+            manifests = _read_deployed_objects(stack.session, cluster, namespace)
+        except UpdateFailed:  # The file of an earlier release's stack can have keys that no longer exist.
+            if not (namespace := _read_exported_namespace(stack.session)):
+                raise
+            manifests = _read_deployed_objects(stack.session, cluster, namespace)
         deployment = find_manifest(manifests, "Deployment", NAME)
         self._cluster, self._variables = cluster, service_environment(manifests)
         self._notify = stack.session.terminal.warn
@@ -93,14 +100,27 @@ class _Environment:
             yield buckets
 
 
-def _read_deployed_objects(session: Session, cluster: Cluster, reason: str) -> list[Manifest]:
-    """Return the control plane's Deployment and Pulumi's Secrets, for a stack whose objects are unknown."""
+def _read_exported_namespace(session: Session) -> str:
+    try:
+        resources = session.stacks.export(session.stack)["deployment"].get("resources") or ()
+    except (CliError, EngineError):
+        return ""
+    outputs = (item.get("outputs") or {} for item in resources if item["type"] == STACK_TYPE)
+    return str(next(outputs, {}).get("namespace", ""))
+
+
+def _read_configured_namespace(session: Session, reason: str) -> str:
     namespace = session.file.config.get("knative-lambda:namespace")
     if not namespace or not isinstance(namespace, str):
         raise usage_error(
             f"the environment's namespace is unknown: {reason}; name it with `pulumi config set "
             'knative-lambda:namespace "$(pulumi stack output namespace)"`'
         )
+    return namespace
+
+
+def _read_deployed_objects(session: Session, cluster: Cluster, namespace: str) -> list[Manifest]:
+    """Return the control plane's Deployment and Pulumi's Secrets, for a stack whose objects are unknown."""
     try:
         deployment = cluster.client.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{NAME}")
     except NotFound:

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from engine import Engine, FileBackend, StackRef
+from engine.values.model import unwrap
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from tests.waiting import eventually
 
@@ -26,7 +27,7 @@ USES_DEV_NAMESPACES = pytest.mark.xdist_group("dev-namespaces")
 def declared_objects(backend: Path, stack: StackRef) -> list[Manifest]:
     """Return the objects declared in a stack's state."""
     records = Engine(FileBackend(str(backend)), {}).resources(stack)
-    return [record.inputs for record in records if "apiVersion" in record.inputs]
+    return [unwrap(record.inputs) for record in records if "apiVersion" in record.inputs]
 
 
 class RequestRejected(Exception):

@@ -29,6 +29,9 @@ from pulumi_kubernetes.apps.v1 import Deployment
 from pulumi_kubernetes.core.v1 import Namespace, Secret
 
 config, labels = pulumi.Config(), {{"app": "control-plane"}}
+if config.get("removedKey"):
+    raise pulumi.RunError("unknown key removedKey")
+pulumi.export("namespace", "own")
 namespaces = [Namespace(name, metadata={{"name": name}}) for name in ("own", "own-stores")]
 options = pulumi.ResourceOptions(depends_on=namespaces)
 metadata = {{"name": "storage", "namespace": "own-stores"}}
@@ -120,6 +123,14 @@ def losing_bucket_when_stopped(s3, server):
         yield
     lost.result()
     s3.create_bucket(Bucket="contexts")
+
+
+def test_backs_up_a_stack_whose_keys_this_release_rejects(run, s3):
+    run("engine up --yes")
+    s3.put_object(Bucket="states", Key="record", Body=b"old")
+    run("engine config set removedKey true")
+
+    assert "Wrote 1 object" in run("kn_lambda env backup b.zip")
 
 
 def test_restore_needs_consent_and_continues_after_a_failure(run, s3, empty_cluster):

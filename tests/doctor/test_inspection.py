@@ -249,7 +249,8 @@ def test_tokens_are_not_compared_with_the_placeholder():
     [
         ({"awsEksCluster": "a", "operators": "none"}, "set awsAccountId"),
         (
-            {"registryAddress": "a.test", "storageAccessKeyId": "a", "storageSecretAccessKey": SECRET},
+            {"registryAddress": "a.test", "storageAccessKeyId": "a", "storageSecretAccessKey": SECRET}
+            | {"storageExpiry": "false"},
             "decrypt",
         ),
     ],

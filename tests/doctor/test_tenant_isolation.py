@@ -100,12 +100,6 @@ async def test_finds_nothing_for_code_that_publishes_custom_events(live_variable
     assert check(ON, live) == Like("ok: the next update switches it on; nothing was found…")
 
 
-async def test_names_who_can_still_build_shared_code(live_variables):
-    live = await live_variables(naming.source_prefix, shared=b"")
-
-    assert "only an operator's build.start without a source" in check(ON, live)
-
-
 async def test_lists_what_would_stop_working(live_variables):
     await live_variables(own_folder, commands=SENDS_COMMAND, direct=KNOWS_BROKER)
     live = await live_variables(naming.source_prefix, shared=b"")
@@ -134,7 +128,7 @@ async def test_lists_what_would_stop_working(live_variables):
         Like("note: the unfinished Jobs of tp1/running keep the old BROKER_URL…"),
         Like("note: tp1/commands may send io.knative.lambda.invoke.async to BROKER_URL in parser.py…"),
         Like("note: tp1/direct will not reach the Broker's address in parser.py → …"),
-        Like("note: tp1/shared keeps running, but its next build cannot read s3://…/global/parser/shared/…"),
+        Like("note: tp1/shared keeps running, but only an operator's … s3://…/global/parser/shared/…"),
     ]
 
 

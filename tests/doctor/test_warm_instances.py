@@ -43,7 +43,7 @@ def test_default_quota_of_a_new_stack_has_room():
     [
         ("pods", "14", "12", "quotaPods by at least 2"),
         ("requests.cpu", "1750m", "1749m", "quotaRequestsCores by at least 1"),
-        ("limits.cpu", "14", "11", "quotaLimitsCores by at least 3"),
+        ("limits.cpu", "21", "18", "quotaLimitsCores by at least 3"),
         ("requests.memory", "2688Mi", "2687Mi", "quotaRequestsGib by at least 1"),
         ("limits.memory", "8960Mi", "7Gi", "quotaLimitsGib by at least 2"),
     ],
