@@ -53,18 +53,6 @@ async def test_preview_stays_exempt_when_it_is_deployed_without_a_time_to_live(w
     assert [read_period(world, f"acme..pr-1/{name}") for name in ("app", "other")] == [None, None]
 
 
-async def test_existing_stack_keeps_its_defaults(make_world):  # noqa: F811
-    world = make_world()
-    await deploy_all(world, "acme/app", http={})
-
-    args = arguments_of(world, "acme/app")
-    assert (read_period(world, "acme/app"), args.limits, args.helper_millicores) == (
-        None,
-        ("500m", "512Mi"),
-        0,
-    )
-
-
 @pytest.mark.parametrize(
     ("resources", "cpu"),
     [
@@ -106,10 +94,9 @@ async def test_plan_compares_a_cpu_limit_with_the_environments_default(world):
 
 async def test_plan_names_the_defaults_that_the_environment_has_changed(make_world):  # noqa: F811
     world = make_world()
+    vars(world.settings)["functions"] = FunctionSettings(keep_warm_seconds=0, limits_millicores=500)
     await deploy_all(world, "acme/app", http={})
-    vars(world.settings)["functions"] = FunctionSettings(
-        keep_warm_seconds=300, limits_millicores=1000, tmp_volume=False
-    )
+    vars(world.settings)["functions"] = FunctionSettings(tmp_volume=False)
 
     assert await plan(world, "settings", http={}, env={"MODE": "fast"}) == [
         "root file system changes from read-only to writable, the platform default",

@@ -127,6 +127,8 @@ def test_no_event_crosses_a_stage_even_from_a_shared_source(isolates_tenants):
 
 
 async def test_stage_has_its_own_addresses_and_publishes_through_the_check(world):
+    """Even where tenants trust each other, and production therefore publishes directly."""
+    vars(world.settings)["tenants"] = TenantSettings(isolation=False)
     await deploy_all(world, "acme/app", "acme..staging/app", connections=["functions"])
 
     production, staging = arguments_of(world, "acme/app"), arguments_of(world, "acme..staging/app")

@@ -123,7 +123,7 @@ async def test_token_with_more_access_cannot_be_revoked(world):
 async def test_created_token_does_not_bypass_approval_by_a_second_person(world):
     world.select_function("shop/payroll")
     await world.deploy()
-    child = (await create(world, rights=["deploy", "approve"])).json()["token"]
+    child = (await create(world, rights=["deploy", "approve", "tokens"])).json()["token"]
     grandchild = (await create(world, child, name="other")).json()["token"]
     plan = (await client_for(world, grandchild).post_event(deletion("shop/payroll"), "/events")).json()
 

@@ -160,7 +160,7 @@ async def test_no_route_reveals_or_changes_another_tenant(world, issuer, credent
     policies, headers = CONTROL_PLANE_ROUTES, bearer(ACME)
     if credential == "stored token":
         created = await client_for(world, ACME).post(
-            "/tokens", json={"name": "ci", "rights": ["deploy", "approve"]}
+            "/tokens", json={"name": "ci", "rights": ["deploy", "approve", "tokens"]}
         )
         headers = bearer(created.json()["token"])
     elif credential != "token":

@@ -26,6 +26,7 @@ pytestmark = pytest.mark.virtual_clock
 
 DAN, ROTATED = "deployer-0123456789", "rotated-0123456789"
 DEPLOYS = ["read", "operate", "deploy"]
+MANAGES = [*DEPLOYS, "tokens"]
 EARLIER_FIELDS = {"id", "hash", "name", "issuer", "rights", "tenant", "created_by", "created_at"}
 """Release 0.2.0 accepts a token only if its record has exactly these fields."""
 
@@ -38,7 +39,7 @@ def world(make):
 
 
 async def create_chain(world, creator, *names, **fields):
-    chain = []
+    chain, fields = [], {"rights": ["deploy", "tokens"], **fields}
     for name in names:
         response = await create(world, chain[-1]["token"] if chain else creator, name=name, **fields)
         assert response.status_code == 201, response.text
@@ -64,12 +65,12 @@ async def forget_creators(world):
     [
         (None, [], None),
         (None, [f"{DAN} name=dan rights=read tenant=acme"], (["read"], "acme")),
-        (None, [f"{DAN} name=dan rights=deploy,tokens,approve"], (DEPLOYS, None)),
-        (None, [f"{ROTATED} name=dan rights=deploy,tokens"], (DEPLOYS, None)),
-        (None, [f"{DAN} name=daniel rights=deploy,tokens"], (DEPLOYS, None)),
+        (None, [f"{DAN} name=dan rights=deploy,tokens,approve"], (MANAGES, None)),
+        (None, [f"{ROTATED} name=dan rights=deploy,tokens"], (MANAGES, None)),
+        (None, [f"{DAN} name=daniel rights=deploy,tokens"], (MANAGES, None)),
         (None, [f"{ROTATED} name=daniel rights=deploy,tokens"], None),
         (None, [f"{ROTATED} name=dan rights=deploy,tokens", f"{DAN} name=dan rights=read"], (["read"], None)),
-        ("acme..pr-*", [f"{DAN} name=dan rights=deploy,tokens tenant=acme"], (DEPLOYS, "acme..pr-*")),
+        ("acme..pr-*", [f"{DAN} name=dan rights=deploy,tokens tenant=acme"], (MANAGES, "acme..pr-*")),
         ("acme", [f"{DAN} name=dan rights=deploy,tokens tenant=shop"], None),
     ],
 )
@@ -80,7 +81,7 @@ async def test_chain_follows_its_creator_in_the_stack(world, tenant, lines, expe
     assert [await access_of(world, token) for token in chain] == [expected, expected]
 
     world.write_tokens(*TOKEN_FILE, f"{DAN} name=dan rights=deploy,tokens")
-    assert await access_of(world, chain[1]) == (DEPLOYS, tenant)
+    assert await access_of(world, chain[1]) == (MANAGES, tenant)
 
 
 async def test_unnamed_creator_is_identified_by_its_value(world, terminal):
@@ -191,8 +192,8 @@ async def test_existing_tokens_stay_valid_and_doctor_lists_those_without_a_creat
 async def test_creating_tokens_is_a_permission_of_its_own(make):
     world = make()
     world.write_tokens("name=root rights=deploy,tokens", f"{DAN} name=dan rights=deploy")
-    [plain] = await create_chain(world, TOKEN, "plain")
-    manager, child = await create_chain(world, TOKEN, "manager", "child", rights=["deploy", "tokens"])
+    [plain] = await create_chain(world, TOKEN, "plain", rights=["deploy"])
+    manager, child = await create_chain(world, TOKEN, "manager", "child")
 
     for token in (DAN, plain["token"]):
         assert "lacks the tokens permission" in error_text(await create(world, token), 403)
@@ -304,7 +305,16 @@ async def test_limited_token_cannot_approve_secrets_of_a_permanent_stage(world):
 
 async def test_limited_token_and_its_tokens_change_only_temporary_stages(world, terminal):
     await deploy_all(world, "acme..pr-main/app")
-    command = ("token", "create", "ci", "--tenant", "acme", "--permissions", "deploy", "--temporary-only")
+    command = (
+        "token",
+        "create",
+        "ci",
+        "--tenant",
+        "acme",
+        "--permissions",
+        "deploy,tokens",
+        "--temporary-only",
+    )
     kn = await terminal(world)
     assert "add --stage 'pr-*'" in (await kn(*command))[2]
     parent = (await kn(*command, "--stage", "pr-*"))[1].strip()

@@ -193,7 +193,7 @@ def test_locates_step_in_code_by_name(texts, place):
 
 
 async def test_platform_page_suggests_doctor_on_failure(reader, empty):
-    await reader.post_event(binary(data={}))
+    await reader.post_event(binary(data={}), "http://service/")
     page = await reader.get(PLATFORM)
     assert_shows(
         page, "This replica ready", "storage available", "Processed 0 Rejected 1 Rate limited 0 Failed 0"
