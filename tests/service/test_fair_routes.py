@@ -183,6 +183,8 @@ async def test_every_slot_counts_for_the_credential_of_its_request(world, token,
 
 
 async def test_tenant_cannot_hold_more_requests_than_its_share(world, monkeypatch):
+    # The quota would reject a part of the flood, and so free its slots.
+    await client_for(world).put("/tenants/acme", json={"quotas": {"eventsPerSecond": None}})
     stall, events = Stall(monkeypatch), next(policy for policy in ROUTES if policy.path == "/events")
     tasks = await flood(world, events, 4 * MAX_TENANT_REQUESTS)
 

@@ -69,6 +69,7 @@ async def test_pages_list_each_match_once(client, several):
 
 
 async def test_empty_pages_continue_and_reads_are_cached(client, world, several, monkeypatch):
+    world.parts.function_list._cache.clear()  # The checks of the quotas have filled it.
     with monkeypatch.context() as patch:
         patch.setattr(function_list, "MAX_READ", 2)
         assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
