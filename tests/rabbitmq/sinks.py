@@ -29,6 +29,8 @@ LETTER = {
     "content-type": "text/xml; charset=latin-1",
     "traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
 }
+PLATFORM_LETTER = LETTER | {"ce-source": "ci"}
+"""It belongs to no tenant, so it is not discarded for exceeding a share."""
 
 
 def spawn(module, environment, code=ROOT):

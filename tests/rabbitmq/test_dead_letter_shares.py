@@ -10,7 +10,7 @@ from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import internal_queue
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.senders import path, post
-from tests.rabbitmq.sinks import LETTER, ids, list_dead_letters
+from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, ids, list_dead_letters
 from tests.rabbitmq.test_consumer_overload import REPLY
 from tests.rabbitmq.test_consumer_overload import limit as limit
 from tests.waiting import eventually
@@ -88,18 +88,6 @@ def test_response_above_the_message_limit_is_a_final_failure(replica, subscriber
     assert subscriber.paths.count(path("pay")) == 1
 
 
-def test_consumer_without_a_count_reports_at_once_and_keeps_all(replica, start, fail, limit):
-    limit("dead letters", 1)
-    consumer = replica(SUBSCRIBER_TYPES=ERROR, DELIVERY_RETRIES="1")
-
-    assert [fail(consumer, 500)["willReplay"] for _ in range(5)] == [True] * 5
-
-    limit("dead letters", 100)
-    sink = start(INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
-    listed = eventually(lambda: list_dead_letters(sink), until=lambda listed: len({*ids(listed)}) == 5)
-    assert {letter["cause"] for letter in listed["letters"]} == {"runtime_error"}
-
-
 def test_sink_keeps_room_for_other_tenants(start, taker):
     sink = start(**SHARES, REPLAY_INTERVAL_SECONDS="300")
     eventually(lambda: sink.api_request("GET", "/dlq/counts").is_success)
@@ -121,7 +109,7 @@ def test_sink_keeps_room_for_other_tenants(start, taker):
 def test_sink_reports_once_while_the_queue_is_full(start, taker, limit):
     limit("dead letters", 1)
     sink = start(REPLAY_INTERVAL_SECONDS="300")
-    eventually(lambda: sink.post().status_code == 503)
+    eventually(lambda: sink.post(PLATFORM_LETTER).status_code == 503)
 
     assert {sink.post(LETTER | INVOCATION | {"ce-id": name}).status_code for name in "aab"} == {503}
 

@@ -11,7 +11,7 @@ import pytest
 from components.manifests import rabbitmq_topology
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, PASSWORD
-from tests.rabbitmq.sinks import LETTER, Forked, spawn
+from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, Forked, spawn
 from tests.waiting import eventually
 
 QUEUE = ARGS.dead_letter_queue
@@ -41,7 +41,7 @@ def small_queue(rabbit, vhost, start):
     def fill(sink):
         """Post dead letters until one is rejected, and return how many were stored."""
         statuses = []
-        eventually(lambda: statuses.append(sink.post().status_code) or statuses[-1] == 503)
+        eventually(lambda: statuses.append(sink.post(PLATFORM_LETTER).status_code) or statuses[-1] == 503)
         return statuses.count(202)
 
     return fill
@@ -128,7 +128,7 @@ def test_full_queue_delays_then_returns_503(start, small_queue, waiting):
     sink = start()
     stored = small_queue(sink)
 
-    response = sink.post()
+    response = sink.post(PLATFORM_LETTER)
 
     assert response.status_code == 503
     assert response.headers["retry-after"] == "5"
@@ -154,7 +154,7 @@ def test_waits_for_queue_capacity(rabbit, vhost, start, small_queue):
     sink = start(PATIENCE_SECONDS="25")
     small_queue(start())
     statuses = []
-    sending = threading.Thread(target=lambda: statuses.append(sink.post().status_code))
+    sending = threading.Thread(target=lambda: statuses.append(sink.post(PLATFORM_LETTER).status_code))
 
     sending.start()
     rabbit.call("DELETE", f"queues/{vhost}/{QUEUE}/contents")
