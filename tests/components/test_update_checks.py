@@ -204,7 +204,9 @@ class Project:
         return text
 
     def read_resources(self):
-        resources = json.loads(self.run("stack", "export"))["deployment"].get("resources") or ()
+        resources = (
+            json.loads(self.run("stack", "export", "--show-secrets"))["deployment"].get("resources") or ()
+        )
         return {each["urn"]: (each.get("id"), each.get("inputs"), each.get("delete")) for each in resources}
 
 

@@ -1,0 +1,29 @@
+"""The control plane deletes the Knative Revisions that a function no longer needs."""
+
+import pytest
+
+from local.deploy import TENANT
+from tests.e2e.conftest import objects
+from tests.kn_lambda.cli_helpers import write_files
+from tests.waiting import eventually_async
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+REVISIONS = "/apis/serving.knative.dev/v1/namespaces/knative-lambda-local/revisions"
+HANDLER = "import os\n\ndef handler(event):\n    return os.environ['VERSION']\n"
+
+
+async def test_only_the_stable_revision_and_the_canary_remain(kn, client, tmp_path):
+    async def list_numbers():
+        revisions = await objects(client, REVISIONS, "tidy")
+        return sorted(int(revision["metadata"]["name"].rpartition("-")[2]) for revision in revisions)
+
+    write_files(tmp_path, {"tidy/handler.py": HANDLER})
+    for flags in ("--env VERSION=one", "--env VERSION=two", "--env VERSION=three --canary 10"):
+        await kn(f"deploy tidy --tenant {TENANT} {flags}")
+
+    await eventually_async(list_numbers, until=lambda numbers: len(numbers) == 2 and 1 not in numbers)
+
+    await kn(f"rollback {TENANT}/tidy 1")
+    assert "one" in (await kn(f"invoke {TENANT}/tidy")).out
+    await eventually_async(list_numbers, until=lambda numbers: len(numbers) == 1)
