@@ -68,10 +68,16 @@ def parse(text: str) -> Mapping[str, Limits]:
     return parse_table(text, parse_limits, _EXAMPLE)
 
 
-def resolve(text: str, tenant: str) -> Limits:
-    """Return the limits of a tenant. Each one that the key does not name has its default."""
+def add_defaults(text: str) -> str:
+    """Return the key's value with DEFAULTS for the limits that it does not name. Raises ValueError."""
     table = parse(text)
-    return {**DEFAULTS, **table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
+    return json.dumps({**table, EVERY_TENANT: {**DEFAULTS, **table.get(EVERY_TENANT, {})}})
+
+
+def resolve(text: str, tenant: str) -> Limits:
+    """Return the limits that the key sets for a tenant."""
+    table = parse(text)
+    return {**table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
 
 
 def parse_limits(entry: Any) -> Limits:

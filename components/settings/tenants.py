@@ -65,6 +65,10 @@ class TenantSettings(Group):
     usage_days: int = setting(values.count, 400, variable="TENANT_USAGE_DAYS")
     """Days for which the hourly usage of tenants is kept. `kn-lambda tenants --since` reports it."""
 
+    def __post_init__(self) -> None:
+        """Complete the quotas, so that raising one limit keeps the others."""
+        object.__setattr__(self, "quotas", tenant_quotas.add_defaults(self.quotas))
+
     def quotas_of(self, tenant: str) -> tenant_quotas.Limits:
         """Return the limits of a tenant, from `tenantQuotas` and its defaults."""
         return tenant_quotas.resolve(self.quotas, tenant)
