@@ -17,7 +17,6 @@ from components.settings import PlatformSettings
 def main() -> None:
     """Declare the environment of the current stack."""
     settings = PlatformSettings.from_config(pulumi.Config())
-    pulumi.require_pulumi_version(">=3.272.0")
     platform = Platform(
         "platform", settings, pulumi.ResourceOptions(transformations=[require_operators(settings)])
     )

@@ -45,6 +45,7 @@ def read_descendants(component_type: str, name: str) -> list[RecordedResource]:
     """Return the recorded resources below a component that names them `{name}-…`. Mocks have none."""
     if isinstance(get_monitor(), MockMonitor):
         return []
+    pulumi.require_pulumi_version(">=3.272.0")
     resources = []
     for urn, state in _read_resources(_name_stack()).items():
         _, _, types, resource_name = urn.split("::", 3)

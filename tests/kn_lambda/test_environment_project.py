@@ -33,7 +33,6 @@ class Mocks(pulumi.runtime.Mocks):
     def call(self, args):
         return {}
 
-pulumi.require_pulumi_version = lambda versions: None  # Pulumi's mock engine lacks this call.
 pulumi.runtime.set_mocks(Mocks(), project="knative-lambda")
 pulumi.runtime.set_all_config({"knative-lambda:environment": "dev", "knative-lambda:awsAccountId": "1" * 12})
 pulumi.runtime.test(lambda: runpy.run_path("__main__.py")["main"]())()
