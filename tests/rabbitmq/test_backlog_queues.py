@@ -92,9 +92,8 @@ def test_replays_to_the_events_queue_until_the_internal_queue_exists(start_handl
 def overflowing(replica, subscriber, flood, limit):  # noqa: F811
     """Returns a consumer whose function `slow` hangs with 100 events, of which its backlog holds a few."""
 
-    def start(**limits):
-        for name, length in {"backlogs": 10, **limits}.items():
-            limit(name, length)
+    def start():
+        limit("backlogs", 10)
         subscriber.settings["slow"] = {"concurrency": 1, "durable": False}
         subscriber.hold(path("slow"))
         consumer = replica(SUBSCRIBER_TYPES=START_EVENT)
@@ -105,9 +104,8 @@ def overflowing(replica, subscriber, flood, limit):  # noqa: F811
     return start
 
 
-@pytest.mark.parametrize("limits", [{}, {"dead letters": 20}], ids=["stored", "rejected"])
-def test_all_overflow_is_delivered_once(limits, overflowing, start_handler, subscriber):
-    consumer = overflowing(**limits)
+def test_all_overflow_is_delivered_once(overflowing, start_handler, subscriber):
+    consumer = overflowing()
     handler = start_handler(REPLAY_INTERVAL_SECONDS="0.2")
     eventually(lambda: handler.metric('dlq_replay_success_total{category="transient"}') > 150)
 

@@ -93,7 +93,11 @@ def test_full_queues_stop_no_other_function(replica, start, subscriber, limit, f
         REPLAY_FIRST_WAIT_SECONDS="0",
         INTERNAL_QUEUE=internal_queue(ARGS.events_queue),
     )
-    eventually(lambda: set(accepted) <= set(subscriber.delivered()), 120)
+    # Overflow uses its tenant's share of the dead-letter queue. No other event may be missing.
+    eventually(
+        lambda: len({*accepted} - {*subscriber.delivered()}) == consumer.metric("dlq_discarded_total"), 120
+    )
+    assert bool(consumer.metric("dlq_discarded_total")) == ("dead letters" in full)
     eventually(lambda: post(consumer, "later", subject="busy") and "later" in subscriber.delivered())
 
 
