@@ -93,7 +93,7 @@ def identities(exported: str) -> list[str]:
     """The stack's resources as the golden lists have them."""
     rows = []
     for resource in json.loads(exported)["deployment"]["resources"]:
-        if resource["type"].startswith("pulumi:"):
+        if resource["type"].startswith(("pulumi:pulumi:", "pulumi:providers:")):
             continue
         parent = resource["parent"].rpartition("::")[2].replace("knative-lambda-dev", "knative-lambda-test")
         rows.append((resource["urn"].rpartition("::")[2], resource["type"], parent))

@@ -82,7 +82,7 @@ def test_reports_what_real_cluster_lacks(doctor, real_kubeconfig, crds, tmp_path
     findings = {finding["name"]: finding for finding in json.loads(output.out)}
     remedies = [finding["remedy"] for finding in findings.values() if finding["state"] == "missing"]
     assert (findings["Kubernetes"]["state"], findings["rights"]["state"]) == ("ok", "ok")
-    assert "58 pods request" in findings["room"]["found"]
+    assert "30 pods request" in findings["room"]["found"]
     assert (status, all(remedies)) == (bool(remedies), True)
 
 

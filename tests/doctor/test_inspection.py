@@ -280,7 +280,8 @@ def test_doctor_reports_the_checks_that_it_skips(kubeconfig, project, capsys, tm
     with TinyServer() as storage:
         context = active_context(Source(kubeconfig))
         keys = {"environment": "dev", "registryAddress": "a.test", "storageEndpoint": storage.url}
-        keys |= {"storageAccessKeyId": SECRET, "storageSecretAccessKey": SECRET}
+        keys |= {"storageAccessKeyId": SECRET, "storageSecretAccessKey": SECRET, "storageExpiry": "false"}
+        keys["tenantIsolation"] = "false"  # Its remedy shows the command of Pulumi's CLI.
         keys |= {"kubernetes:kubeconfig": kubeconfig, "kubernetes:context": context}
         project.log_in(CLOUD, "acme/knative-lambda/dev")
 
