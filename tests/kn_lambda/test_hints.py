@@ -26,7 +26,6 @@ GROUPS = "|".join({name.split()[0] for name in COMMANDS})
 HINT = re.compile(rf"kn-lambda ((?:{GROUPS})\b.*?)(?=$|[`,;\n]| &&| looks for| in a Git)")
 PLACEHOLDER_HINTS = {
     "context set NAME --server URL --token-stdin",
-    "deploy FOLDER --name 1",
     "deploy FOLDER --name 1 --force",
     "deploy FOLDER --name 1 1",
     "tenant set 1 --quota 1=LIMIT",

@@ -328,13 +328,13 @@ async def test_failed_run_shows_the_lines_of_its_last_attempt(site, replica):
     assert (run["attempts"], [line["text"] for line in run["lines"]]) == (2, ["second attempt"])
 
 
-async def test_prebuilt_image_sends_only_samples_because_its_log_is_parsed(site, replica):
+async def test_records_of_a_prebuilt_image_are_accepted(site, replica):
     site.addressed.add("pod", site.function, ADDRESS, sends_records=False)
     await replica.send(
         failed=[site.failure("e1")], samples=[site.sample("e2")], succeeded=[site.record("e3")]
     )
 
-    assert set(await replica.runs(all="true", **vars(site.function))) == {"e2"}
+    assert set(await replica.runs(all="true", **vars(site.function))) == {"e1", "e2", "e3"}
 
 
 @pytest.mark.parametrize("kind", ["job", "durable"])

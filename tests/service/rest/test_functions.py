@@ -44,6 +44,11 @@ async def running(world):
     world.ready()
 
 
+async def test_misspelled_parameter_of_a_function_is_rejected(client, running):
+    response = await client.get("/functions/tp1/p1?wiat=5")
+    assert (response.status_code, "wiat" in response.text) == (400, True)
+
+
 async def test_pages_list_each_match_once(client, several):
     first = (await client.json("/functions"))["functions"][0]
 
