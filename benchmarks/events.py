@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.kills import kills
-from benchmarks.main import TENANT, Bench, with_platform
+from benchmarks.main import TENANT, TRUSTING, UNLIMITED, Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.scale import TARGETS as SCALE_AIMS
 from benchmarks.scale import scale, states_in_bucket
@@ -74,8 +74,10 @@ if __name__ == "__main__":
     if "scale" in parts:
         results |= asyncio.run(scale(args.scale))
     if "kills" in parts:
-        results |= asyncio.run(with_platform((), kills(args.soak_seconds)))
+        results |= asyncio.run(with_platform((), kills(args.soak_seconds), UNLIMITED | TRUSTING))
         with states_in_bucket() as (settings, ports):
-            bucket_results = asyncio.run(with_platform((), kills(args.soak_seconds), settings, ports))
+            bucket_results = asyncio.run(
+                with_platform((), kills(args.soak_seconds), settings | TRUSTING, ports)
+            )
         results |= {f"{name}_with_bucket": value for name, value in bucket_results.items()}
     publish("events", results, TARGETS)

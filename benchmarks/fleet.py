@@ -27,7 +27,7 @@ import psutil
 
 from benchmarks.cluster import install_definitions
 from benchmarks.fake_knative import SERVICES, TRIGGERS, fake_knative, serve_functions, wait_until_ready
-from benchmarks.main import UNLIMITED
+from benchmarks.main import TRUSTING, UNLIMITED
 from benchmarks.measure import Measured, cpu_seconds, options, publish, rss_mib, wait_until_idle
 from components.manifests import rabbitmq_topology
 from components.manifests.function import START_EVENT, start_source
@@ -73,6 +73,7 @@ class Fleet:
         keys = {"ACCESS_KEY_ID": minio.USER, "SECRET_ACCESS_KEY": minio.SECRET}
         return {
             **UNLIMITED,
+            **TRUSTING,
             **{f"{prefix}_{name}": value for prefix in ("STORAGE", "AWS") for name, value in keys.items()},
             "PORT": str(self.service_port),
             "KUBECONFIG": self.kubeconfig,
@@ -103,6 +104,7 @@ class Fleet:
             "EVENTS_QUEUE": rabbitmq.ARGS.events_queue,
             "SUBSCRIBER_URL": f"http://127.0.0.1:{self.service_port}",
             "SUBSCRIBER_TYPES": ",".join(EVENT_TYPES),
+            **TRUSTING,
         }
 
     @property

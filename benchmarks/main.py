@@ -7,6 +7,7 @@ measured on a function that was built normally.
 
 import asyncio
 import gc
+import json
 import random
 import string
 import tempfile
@@ -22,6 +23,7 @@ import aiohttp
 
 from benchmarks.measure import Measured, cpu_seconds, options, percentiles, publish, rss_mib
 from components.manifests.function import START_EVENT
+from components.settings import tenant_quotas
 from local.api_tokens import tokens_file
 from local.client import SERVICES, Client
 from local.commands import CACHE, EXAMPLES
@@ -63,8 +65,8 @@ class Bench:
             return await (response.json() if response.content_type == "application/json" else response.text())
 
     async def send(self, event_type: str, data: object, headers: Mapping[str, str] | None = None) -> Any:
-        """Post an event to the control plane, with the token or else with these headers; return the reply."""
-        headers = {**(self._token if headers is None else headers), **_attributes(event_type)}
+        """Post an event to the control plane, with the token and these headers; return the reply."""
+        headers = {**self._token, **(headers or {}), **_attributes(event_type)}
         async with self.http.post(self.addresses.service, json=data, headers=headers) as response:
             response.raise_for_status()
             return await response.json()
@@ -114,11 +116,14 @@ def _attributes(event_type: str) -> dict[str, str]:
     return {"Ce-Specversion": "1.0", "Ce-Id": str(uuid.uuid4()), "Ce-Type": event_type, "Ce-Source": source}
 
 
-UNLIMITED = {"BUILD_RATE": "0", "THIRD_PARTY_BUILD_RATE": "0", "MAX_CONCURRENT_JOBS": "10000"}
+NO_QUOTAS = {"TENANT_QUOTAS": json.dumps({"*": dict.fromkeys(tenant_quotas.DEFAULTS)})}
+UNLIMITED = {"BUILD_RATE": "0", "THIRD_PARTY_BUILD_RATE": "0", "MAX_CONCURRENT_JOBS": "10000", **NO_QUOTAS}
 """Settings under which no build waits and none is rejected.
 
 Running builds are counted as in every environment, but their limit is not reached.
 """
+TRUSTING = {"TENANT_ISOLATION": "false"}
+"""For benchmarks that save the builds, and give many functions the image or the result of one."""
 
 
 async def with_platform(

@@ -20,7 +20,7 @@ from benchmarks.fake_knative import (
     serve_functions,
     wait_until_ready,
 )
-from benchmarks.main import Bench, with_platform
+from benchmarks.main import TRUSTING, Bench, with_platform
 from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
 from kn_common.ports import reserve_port
@@ -48,7 +48,7 @@ async def _restore(target: Cluster, functions: int, bench: Bench) -> Measured:
     create_platform_triggers(client, namespace)
     with fake_knative(client, namespace):
         built_elsewhere = {"status": "success", "image_uri": f"{REGISTRY}/knative-lambdas:one"}
-        await bench.send(_BUILT, {"third_party_id": "bench", "parser_id": _TEMPLATE, **built_elsewhere}, {})
+        await bench.send(_BUILT, {"third_party_id": "bench", "parser_id": _TEMPLATE, **built_elsewhere})
         await wait_until_ready(client, namespace, 1)
         for path in _OBJECTS:
             client.request("DELETE", path.format(namespace), query={"labelSelector": "parser-id"})
@@ -92,5 +92,7 @@ if __name__ == "__main__":
     with cluster() as target, states_in_bucket() as (settings, ports), reserve_port() as port:
         settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
         settings["FUNCTION_URL"] = f"http://127.0.0.1:{port}/{{name}}"
-        results = asyncio.run(with_platform((), partial(restore, target, functions, port), settings, ports))
+        results = asyncio.run(
+            with_platform((), partial(restore, target, functions, port), settings | TRUSTING, ports)
+        )
     publish("platform", results, {})

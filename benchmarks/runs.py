@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import aiohttp
 
-from benchmarks.main import Bench, with_platform
+from benchmarks.main import NO_QUOTAS, Bench, with_platform
 from benchmarks.measure import Measured, cpu_of_processes, options, percentiles, publish
 
 TARGETS: Final = {"lead": "<= 2 x jobs at one time"}
@@ -23,7 +23,7 @@ JOBS: Final = 16
 """The maximum number of concurrent Jobs. One tenant may use all of them."""
 CLIENTS: Final = 5
 """Concurrent clients per tenant."""
-SETTINGS: Final = {"FUNCTION_JOB_LIMIT": str(JOBS), "FUNCTION_THIRD_PARTY_JOB_LIMIT": str(JOBS)}
+SETTINGS: Final = {"FUNCTION_JOB_LIMIT": str(JOBS), "FUNCTION_THIRD_PARTY_JOB_LIMIT": str(JOBS), **NO_QUOTAS}
 _NAME: Final = "now"
 _CODE: Final = "import time\n\n\ndef handler(event):\n    return time.time()\n"
 

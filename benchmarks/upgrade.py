@@ -10,7 +10,7 @@ import time
 from functools import partial
 from pathlib import Path
 
-from benchmarks.main import Bench, with_platform
+from benchmarks.main import NO_QUOTAS, Bench, with_platform
 from benchmarks.measure import Measured, options, publish
 from tests.e2e.fleet_upgrade import GROUP_SIZE, Fleet
 
@@ -51,6 +51,6 @@ if __name__ == "__main__":
     groups = max(functions // GROUP_SIZE, 1)
     publish(
         "upgrade",
-        asyncio.run(with_platform((), partial(measure_upgrade, groups), settings={})),
+        asyncio.run(with_platform((), partial(measure_upgrade, groups), NO_QUOTAS)),
         {"results": f"upgraded {15 * groups}", "built_twice": "0", "invocations": "all the same"},
     )

@@ -18,6 +18,3 @@ ACCEPTED_HEADER: Final = "x-knative-lambda-accepted"
 """Tells the consumer that an event results from an accepted one, whose sender can no longer retry."""
 SINGLE_ATTEMPT_QUERY: Final = "attempts=1"
 """Query of FUNCTION_DELIVERY_PATH for a function without retries, so that no record has to be read."""
-
-BROKER_KEY_HEADER: Final = "Broker-Key"
-"""Identifies the local platform's Broker to the control plane. A cluster has network policies instead."""

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
+BROKER_KEY_HEADER: Final = "Broker-Key"
+"""Identifies the local platform's Broker to the control plane. On loopback, no network policy does."""
 LOOPBACK_HOSTS: Final = "localhost,.localhost,127.0.0.1,127.0.0.0/8,::1"
 """A value for NO_PROXY. Some clients understand no networks, and some match subdomains only after a dot."""
 _PROXY_VARIABLES: Final = frozenset({"all_proxy", "grpc_proxy", "http_proxy", "https_proxy"})

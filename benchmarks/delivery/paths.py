@@ -15,6 +15,7 @@ import psutil
 
 from benchmarks.delivery.functions import ECHO, TENANT
 from benchmarks.delivery.load import Target
+from benchmarks.main import NO_QUOTAS
 from benchmarks.other_release import use_control_plane
 from components import naming
 from components.event_paths import CUSTOM_EVENTS_PATH
@@ -130,7 +131,7 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
     """
     session = setup.session
     assert session.addresses is not None
-    variables = {"BROKER_URL": broker_url, "DRIFT_CHECKS_PER_MINUTE": "0"}
+    variables = {"BROKER_URL": broker_url, "DRIFT_CHECKS_PER_MINUTE": "0", **NO_QUOTAS}
     if root.name != BASELINE:
         session.service_environment = variables
         use_control_plane(session, root)

@@ -26,13 +26,16 @@ from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.tenants import abuser, api
 from benchmarks.tenants.api import Request
+from components.settings import tenant_quotas
 from local.api_tokens import tokens_file
 from local.emulator.addresses import REGISTRY
 from local.processes import PLATFORM, ROOT, SERVICE
 
 MAX_P99_RATIO: Final = 3
 TARGETS: Final = {"errors": "0", "p99_ratio": f"<= {MAX_P99_RATIO}"}
-SETTINGS: Final = {"TENANT_ISOLATION": "true", "TENANT_QUOTAS": json.dumps({"*": {"eventsPerSecond": 200}})}
+_QUOTAS: Final = {**dict.fromkeys(tenant_quotas.DEFAULTS), "eventsPerSecond": 200}
+"""Only the event rate is limited, so that the abuser reaches the limits behind the other quotas."""
+SETTINGS: Final = {"TENANT_QUOTAS": json.dumps({"*": _QUOTAS})}
 """The event rate is that of a new stack. Without other quotas, more of the abuser's work is accepted."""
 QUIET: Final = "quiet"
 ECHO: Final = f"{QUIET}/echo"

@@ -54,7 +54,10 @@ def _busy_activities(registry: str) -> Activities:
 
     def deploy(client: int) -> Request:
         # The image does not exist, so the control plane does all of its work, and no pod uses the CPU.
-        image = {"repository": f"{registry}/{TENANT}/missing", "tag": uuid.uuid4().hex}
+        image = {
+            "repository": f"{registry}/knative-lambda-tenants-local/{TENANT}/missing",
+            "tag": uuid.uuid4().hex,
+        }
         return api.deployment(f"{TENANT}/loop-{client}", {"source": {"type": "image", "image": image}})
 
     return {

@@ -30,8 +30,8 @@ from automation.events.model import (
     Notice,
     Sender,
 )
-from components.event_paths import BROKER_KEY_HEADER
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
+from kn_common.loopback import BROKER_KEY_HEADER
 from service.auth.event_signatures import Signatures
 from service.auth.sessions import COOKIE, SCHEME, Sessions, require_same_origin
 from service.auth.tenant_scope import enforce_scope

@@ -9,7 +9,7 @@ import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
 
-from components.event_paths import BROKER_KEY_HEADER
+from kn_common.loopback import BROKER_KEY_HEADER
 from local.emulator.addresses import INGRESS_HOST
 from local.emulator.eventing.messages import Message
 from local.emulator.eventing.retries import Response

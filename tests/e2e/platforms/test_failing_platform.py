@@ -11,6 +11,7 @@ import uuid
 import aiohttp
 import pytest
 
+from local.api_tokens import tokens_file
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
 from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY, SOURCE_BUCKET
 from local.event_recorder import EventRecorder
@@ -48,6 +49,7 @@ class FlakyPlatform:
     async def send_until_accepted(self, kind, parser):
         """Retry an event until it succeeds, as a Trigger does."""
         headers = {
+            "Authorization": f"Bearer {tokens_file(self.session.addresses).read_text().strip()}",
             "Ce-Specversion": "1.0",
             "Ce-Id": str(uuid.uuid4()),
             "Ce-Type": f"network.notifi.lambda.{kind}",
@@ -145,7 +147,7 @@ async def world(tmp_path):
     async with contextlib.AsyncExitStack() as stack:
         stack.push_async_callback(session.stop)
         addresses = await session.start()
-        targets = (addresses.storage, addresses.api, addresses.eventing)
+        targets = (addresses.storage, addresses.api, addresses.eventing.rpartition("/")[0])
         proxies = [
             await stack.enter_async_context(FlakyProxy(target, seed, is_context_download))
             for seed, target in enumerate(targets)

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from benchmarks import kills
-from benchmarks.main import UNLIMITED, with_platform
+from benchmarks.main import TRUSTING, UNLIMITED, with_platform
 from benchmarks.scale import states_in_bucket
 from local.emulator.ports import Ports
 
@@ -25,7 +25,7 @@ async def test_latest_event_wins_despite_kills(states, monkeypatch):
         monkeypatch.setattr(kills, name, value)
 
     with states() as (settings, ports):
-        report = await with_platform((), kills.kills(5), settings, ports)
+        report = await with_platform((), kills.kills(5), settings | TRUSTING, ports)
 
     assert report["kills"] >= 1
     assert report["kills_locks_left"] == 0
