@@ -19,7 +19,6 @@ from kn_common.interruptible_waits import wait_for_item
 from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
 from kn_lambda.config.settings import LOCAL_TENANT, TENANT_VARIABLE, resolve_context, resolve_stage
-from kn_lambda.config.variables import reject_misnamed_variables
 from kn_lambda.dev.client import Target, build_invocation
 from kn_lambda.dev.debugging import Debugger, Terminal
 from kn_lambda.dev.ports import Ports
@@ -35,6 +34,7 @@ from kn_lambda.project.function_yaml import list_declared_functions, read_manife
 from kn_lambda.project.unused_declarations import describe_unused_manifests
 from kn_lambda.terminal.event_data import read_data
 from kn_lambda.terminal.output import Output
+from kn_lambda.variables import reject_misnamed_variables
 
 _DEFAULT_PORT: Final = 8080
 _STOP_SECONDS: Final = 7

@@ -18,9 +18,9 @@ from typing import Any, Final
 from kn_common import textfiles
 from kn_lambda.config import local_platforms
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER, TOKENS
-from kn_lambda.config.variables import PREFIX, reject_misnamed_variables
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.redaction import redact
+from kn_lambda.variables import PREFIX, reject_misnamed_variables
 
 TENANT_VARIABLE: Final = "KN_LAMBDA_TENANT"
 LOCAL_TENANT: Final = "demo"

@@ -5,8 +5,8 @@ from argparse import ArgumentParser
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from kn_lambda.config.variables import NAMES, PREFIX, SYNONYMS
 from kn_lambda.terminal.flags import list_options
+from kn_lambda.variables import NAMES, PREFIX, SYNONYMS
 
 _MISSPELLED_PREFIX: Final = re.compile(r"KN(?:ATIVE)?_?(?:LAMBDA_?)?(\w+)")
 _TARGET_FLAGS: Final = (
