@@ -1,5 +1,7 @@
 """The default and an alternative value for each stack configuration key."""
 
+import json
+
 from components.manifests.flux import FluxResource
 from components.settings.scan import SCANNER_IMAGE
 from tests.components.examples import ACCOUNT, ECR, KEY, PROVIDER, ROLE, UPSTREAM_SECRET
@@ -14,6 +16,8 @@ LIFECYCLE = (
     FluxResource(kind="Kustomization", name="knative-lambda-configs"),
 )
 SECURITY = (FluxResource(kind="Kustomization", name="security-policies"),)
+QUOTAS = {"functions": 40, "instances": 500, "cpuMillicores": 52000, "memoryMib": 69632, "storageMib": 4096}
+QUOTAS |= {"stages": 10, "secrets": 60, "tokens": 100, "eventsPerSecond": 200}
 
 TABLE = {
     "allowedRegistries": ((ECR, "ghcr.io/osscontainertools", "ghcr.io/aquasecurity"), "a.io, ghcr.io/b"),
@@ -225,7 +229,7 @@ TABLE = {
     "tenantFailoverSeconds": (20, "30"),
     "tenantIsolation": (True, "false"),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
-    "tenantQuotas": ("", '{"*": {"functions": 5}}'),
+    "tenantQuotas": (json.dumps({"*": QUOTAS}), '{"*": {"functions": 5}}'),
     "tenantLogsMib": (102_400, "512"),
     "tenantUsageDays": (400, "90"),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),

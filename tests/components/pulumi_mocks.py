@@ -73,9 +73,8 @@ class Declared(MockMonitor):
         return self.inputs(name if name in self.requests else f"platform-{name}")
 
     def of_kind(self, kind):
-        """Return the inputs of the Kubernetes objects and components of a kind, by name."""
-        rows = (row for row in self.identities() if not row[0].startswith("aws:"))
-        return {name: self[name] for found, name, _ in rows if found.endswith(f":{kind}")}
+        """Return the inputs of the resources of a kind, by name."""
+        return {name: self[name] for found, name, _ in self.identities() if found.endswith(f":{kind}")}
 
     def pod(self, name):
         """Return the pod of one of an environment's Deployments."""

@@ -164,7 +164,7 @@ def test_static_keys_and_pull_secrets():
 @pytest.mark.parametrize("name", ENVIRONMENTS)
 def test_rbac_roles_grant_least_privilege(name):
     declared, apply = environment(name), "get, create, patch, delete, watch"
-    that([*declared.of_kind("Role").values()]).has(
+    that([*declared.of_kind("rbac.authorization.k8s.io/v1:Role").values()]).has(
         "'* metadata name': [kaniko-builder, knative-lambda-builder]"
     )
     assert declared.of_kind("ClusterRole") == declared.of_kind("ClusterRoleBinding") == {}

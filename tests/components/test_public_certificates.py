@@ -72,7 +72,7 @@ def test_other_gateways_get_no_default_certificate(keys):
     ("keys", "expected"), [({}, []), (PUBLIC, ["certificates", "certificaterequests", "challenges"])]
 )
 def test_control_plane_can_list_cert_manager_objects(keys, expected):
-    rules = [rule for role in find("Role", **keys) for rule in role["rules"]]
+    rules = [rule for role in find("rbac.authorization.k8s.io/v1:Role", **keys) for rule in role["rules"]]
     of_cert_manager = [rule for rule in rules if rule["apiGroups"][0].endswith("cert-manager.io")]
     assert [name for rule in of_cert_manager for name in rule["resources"]] == expected
     assert all(rule["verbs"] == ["list"] for rule in of_cert_manager)

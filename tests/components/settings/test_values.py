@@ -14,7 +14,7 @@ from components.manifests.flux import FluxResource
 from components.manifests.function_connections import Connection
 from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
 from components.settings.scan import SCANNER_IMAGE
-from tests.components.every_key import EVERY_KEY, TABLE
+from tests.components.every_key import EVERY_KEY, QUOTAS, TABLE
 from tests.components.examples import ACCOUNT
 from tests.components.manifest_assertions import at
 from tests.components.pulumi_mocks import ROOT, configured, declare, parse
@@ -34,6 +34,7 @@ PARSED_VALUES = {
     "observabilityDashboardLabels": (("dashboards", "1"),),
     "observabilityLabels": (("release", "kps"), ("a.b/c", "d")),
     "observabilityOtlpEndpoint": "http://alloy.observability.svc:4317",
+    "tenantQuotas": json.dumps({"*": QUOTAS | {"functions": 5}}),
 }
 """Expected values for EVERY_KEY entries that are not plain words, numbers, flags or word lists."""
 ON_ITS_REGISTRY = {"registryAddress": "registry.test", "buildExecutorImage": "registry.test/kaniko"}
