@@ -18,7 +18,7 @@ SKIPPED = (
     "local/emulator/",  # It replaces Kubernetes and Kaniko, and may not import the components.
     "service/console/starters/",  # These are users' programs, which cannot import the platform.
     "components/update_checks.py",  # It reads the Deployment that the previous release has recorded.
-    "kn_lambda.variables.py",  # Its strings are parts of misspelled names.
+    "kn_lambda/variables.py",  # Its strings are parts of misspelled names.
 )
 
 OTHER_PROJECTS = re.compile(
