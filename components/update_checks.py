@@ -91,8 +91,8 @@ def _check_delivery_mode(settings: PlatformSettings, recorded: _Recorded) -> Ite
         )
     elif has_consumer and not delivery.has_consumer and not (mode == TRIGGERS and has_broker):
         yield (
-            "the update would delete the consumer, which still receives new events; set eventingSwitch to "
-            f"true until the consumer's queues are empty; see {_SWITCH_GUIDE}"
+            "this would delete the consumer, which still receives new events; set eventingSwitch to true "
+            f"until the consumer's queues are empty; see {_SWITCH_GUIDE}"
         )
 
 

@@ -137,7 +137,9 @@ async def test_replay_test_requires_request_and_running_revision(world):
 async def test_promotion_requires_test_id_and_keeps_author(world):
     await world.begin()
     world.put(NEW_CODE)
-    event = world.function_deploy(source_prefix="third-party/tp1/parser/p1/", tries=True, id="wanted", canary=(10,))
+    event = world.function_deploy(
+        source_prefix="third-party/tp1/parser/p1/", tries=True, id="wanted", canary=(10,)
+    )
     started = await world.send(
         dataclasses.replace(event, meta=dataclasses.replace(event.meta, sender=Sender(name="bo")))
     )
