@@ -17,13 +17,11 @@ from tests.knative.releases import EVENTING_RABBITMQ_FOLDER
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.waiting import eventually
 
-pytestmark = [
-    pytest.mark.knative,
-    pytest.mark.skipif(
-        not (EVENTING_RABBITMQ_FOLDER / "rabbitmq-broker.yaml").exists(),
-        reason="EVENTING_RABBITMQ names no folder with `rabbitmq-broker.yaml` of eventing-rabbitmq",
-    ),
-]
+NEEDS_TRIGGERS = pytest.mark.skipif(
+    not (EVENTING_RABBITMQ_FOLDER / "rabbitmq-broker.yaml").exists(),
+    reason="EVENTING_RABBITMQ names no folder with `rabbitmq-broker.yaml` of eventing-rabbitmq",
+)
+pytestmark = [pytest.mark.knative, NEEDS_TRIGGERS]
 
 NAMESPACE = "knative-lambda-dev"
 SECONDS = 240

@@ -7,7 +7,7 @@ import pytest
 from components.version import PREVIOUS_VERSION, VERSION
 from tests.infrastructure.layout import Layout
 from tests.knative_install.conftest import DURABLE_SDK
-from tests.knative_install.test_defaults import NAMESPACE, SECONDS, WORKFLOW, list_items
+from tests.knative_install.test_defaults import NAMESPACE, NEEDS_TRIGGERS, SECONDS, WORKFLOW, list_items
 from tests.knative_install.workstation import Workstation
 from tests.releases import PREVIOUS, extract_release
 from tests.waiting import eventually
@@ -20,17 +20,25 @@ STORED = (
     "/apis/rabbitmq.com/v1beta1/rabbitmqclusters",
     "/apis/rabbitmq.com/v1beta1/queues",
 )
+WITHOUT_DEFAULTS = {"defaults": "", "serviceImageBuild": "true", "waitForReady": "true"}
+
+
+@pytest.fixture(
+    scope="session",
+    params=[
+        pytest.param({"eventingDelivery": "amqp"}, id="amqp"),
+        pytest.param(WITHOUT_DEFAULTS, id="triggers-without-defaults", marks=NEEDS_TRIGGERS),
+    ],
+)
+def chosen_keys(request):
+    return request.param
 
 
 @pytest.fixture(scope="session")
-def workstation(prerequisites, tmp_path_factory):
+def workstation(prerequisites, chosen_keys, tmp_path_factory):
+    """Each choice of keys gets a new workstation, and therefore a new cluster."""
     release = extract_release(PREVIOUS, tmp_path_factory.mktemp("release"))
     return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig, release)
-
-
-@pytest.fixture(scope="session")
-def chosen_keys():
-    return {"eventingDelivery": "amqp"}
 
 
 def list_stored(server):
@@ -49,7 +57,7 @@ def read_release(server):
 
 
 @pytest.mark.timeout(3600)
-def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installation, empty_cluster):
+def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installation, empty_cluster, chosen_keys):
     def find_runs(state):
         runs = workstation.query("runs", "ls", "order", "--output=json")
         return [run for run in runs if run["state"] == state]
@@ -64,6 +72,9 @@ def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installatio
     workstation.run("send", "order.placed", "{}")
     (run,) = eventually(lambda: find_runs("waiting"), SECONDS)
     eventually(lambda: "approval" in workstation.run("runs", "show", run["id"]), SECONDS)
+    if chosen_keys == WITHOUT_DEFAULTS:
+        workstation.run("env", "config", "set", "eventingSharedTriggers", "true")
+        workstation.run("env", "up", "--yes")
     stored = list_stored(empty_cluster)
     assert read_release(empty_cluster) == PREVIOUS_VERSION
     assert read_collection_settings(empty_cluster)
@@ -73,7 +84,8 @@ def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installatio
     workstation.run("env", "new", str(new_project))
     for name in ("Pulumi.yaml", "__main__.py", "requirements.txt"):
         shutil.copy(new_project / name, workstation.home / "platform")
-    workstation.run("env", "config", "rm", "defaults")
+    for key in ("defaults", "eventingSharedTriggers"):
+        workstation.run("env", "config", "rm", key)
     workstation.run("env", "doctor")
     workstation.run("env", "up", "--yes")
 
