@@ -38,4 +38,4 @@ def test_smoke_test_passes(environment, tmp_path):
 
     assert status == Exit.DONE, output
     phases = [line.split()[1] for line in output.splitlines()]
-    assert phases == ["connect", "plan", "deploy", "invoke", "event", "logs", "delete"]
+    assert phases == ["connect", "plan", "deploy", "invoke", "event", "logs", "network", "delete"]
