@@ -217,16 +217,20 @@ def test_canary_keeps_its_share_just_after_another_deployment(fleet, tenant):
     assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
 
 
-def test_deleted_stable_revision_of_a_canary_is_created_again(fleet, tenant):
-    name = deploy(fleet, tenant, env={"VERSION": "1"})
-    (stable,) = fleet.list_objects("revisions", tenant)
+def test_canary_keeps_its_stable_revision_unless_someone_deletes_it(fleet, tenant):
+    deploy(fleet, tenant, env={"VERSION": "1"})
+    name = deploy(fleet, tenant, env={"VERSION": "2"})
+    stable = fleet.list_objects("configurations", tenant)[0]["status"]["latestReadyRevisionName"]
     start_deployment(fleet, tenant, env={"VERSION": "canary"}, rollout={"percent": 10})
-    await_canary(fleet, tenant, stable="1")
+    await_canary(fleet, tenant, stable="2")
 
-    fleet.kubectl("delete", "revision", stable["metadata"]["name"])
+    eventually(lambda: len(fleet.list_objects("revisions", tenant)) == 2, 120)
+    assert read_traffic(fleet, tenant) == [("2", 90), ("canary", 10)]
 
-    await_canary(fleet, tenant, stable="1")
-    assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
+    fleet.kubectl("delete", "revision", stable)
+
+    eventually(lambda: read_traffic(fleet, tenant) == [("canary", 100)], SECONDS)
+    assert fleet.client.invoke(name, {}) == "canary"
 
 
 def test_function_that_is_deployed_again_is_reached_at_its_new_address(fleet, tenant):
