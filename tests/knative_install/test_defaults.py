@@ -6,7 +6,6 @@ conftest.py lists what differs from a user's installation. It destroys the envir
 import json
 import re
 import secrets
-import shutil
 from pathlib import Path
 
 import pytest
@@ -198,11 +197,11 @@ def test_refresh_finds_no_change(workstation, list_received):
 
 
 def test_backup_restores_functions_after_the_loss_of_both_volumes(
-    workstation, list_received, empty_cluster, marker
+    workstation, list_received, empty_cluster, marker, tmp_path
 ):
     backup = str(workstation.home / "backup")
     workstation.run("env", "backup", backup)
-    lose_stores(empty_cluster)
+    lose_stores(empty_cluster, tmp_path)
 
     output = workstation.run("env", "restore", "--from", backup, "--yes")
 
@@ -211,12 +210,13 @@ def test_backup_restores_functions_after_the_loss_of_both_volumes(
     eventually(lambda: list_received(marker), SECONDS)
 
 
-def lose_stores(server):
+def lose_stores(server, trash):
     """Empty both volumes, and restart the pods that used them or have cached their content."""
     for volume in list_items(server, "/api/v1/persistentvolumes"):
         if volume["spec"].get("claimRef", {}).get("namespace") == f"{NAMESPACE}-stores":
             for entry in Path(volume["spec"]["hostPath"]["path"]).iterdir():
-                shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
+                # A recursive deletion fails if the pod writes a file meanwhile.
+                entry.rename(trash / f"{volume['metadata']['name']}-{entry.name}")
     for namespace, selector in (
         (f"{NAMESPACE}-stores", ""),
         (NAMESPACE, "app.kubernetes.io/component=service"),
