@@ -83,6 +83,7 @@ nav:
       - operations/runtime-upgrades.md
       - operations/clusters.md
       - operations/operators.md
+      - operations/storage.md
       - operations/stores.md
       - operations/retention.md
       - operations/high-availability.md

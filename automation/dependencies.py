@@ -155,8 +155,8 @@ class Dependencies:
     """Only the local platform replaces this check."""
     system: System = REAL
     """Clocks, sleep, threads and locks."""
-    not_durable: Callable[[], str] = lambda: ""
-    """Returns why the storage cannot hold durable run journals, or an empty string."""
+    find_storage_problem: Callable[[float], str | None] = lambda seconds: ""
+    """Returns why the storage is unsuitable, or "". None means that the test needs more seconds."""
 
     def __post_init__(self) -> None:
         """Create the caches and stores."""

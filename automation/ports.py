@@ -133,9 +133,6 @@ class DeploymentEngine(Protocol):
     def remove_leftovers(self, should_stop: Callable[[], bool]) -> None:
         """Delete the backups that earlier releases and interrupted removals left of deleted functions."""
 
-    def is_unsafe(self) -> bool:
-        """Return whether the storage ignores conditional writes, so that only locks protect the state."""
-
     def close(self, grace_seconds: float) -> None:
         """Stop running operations within the grace period. The engine cannot be used afterwards."""
 

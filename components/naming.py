@@ -81,6 +81,8 @@ CONTEXT_SIZES: Final = f"{CONTEXTS}_sizes/"
 
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
+CONDITION_TESTS: Final = f"{DURABLE_RUNS}conditions/"
+"""Prefix of the temporary objects that test the storage's conditional writes."""
 HEARTBEATS: Final = f"{DURABLE_RUNS}replicas/"
 """Prefix of the replicas' heartbeats. A replica that is killed leaves its own."""
 RETAINED_BUILDS: Final = "retained-builds/"

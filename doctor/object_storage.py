@@ -1,4 +1,4 @@
-"""Checks the conditional writes of S3-compatible storage, which durable runs and functions' stacks need."""
+"""Checks the conditional writes of S3-compatible storage, which the control plane needs."""
 
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
@@ -8,13 +8,14 @@ import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from components import naming
 from components.manifests import stores
 from components.manifests.service import NAME
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.inspection import require_known
 from kn_common.state_storage.s3_client import S3Client
-from kn_common.state_storage.s3_contention import CREATED, REPLACED, find_broken_conditions
+from kn_common.state_storage.s3_conditions import ConditionalWriter, ConditionsUnsupported
 
 _SUBJECT: Final = "storage"
 _TIMEOUT_SECONDS: Final = 5
@@ -34,33 +35,16 @@ def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) ->
         yield Finding(_SUBJECT, State.OK, "this stack runs it inside the cluster")
         return
     try:
-        violations = find_broken_conditions(create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
+        ConditionalWriter(create_client(env), env["S3_TMP_BUCKET"], naming.CONDITION_TESTS).verify()
+    except ConditionsUnsupported as error:
+        remedy = "upgrade the storage, or move the buckets; the control plane does not start on this storage"
+        yield Finding(_SUBJECT, State.MISSING, str(error), remedy)
     except (ClientError, BotoCoreError) as error:
-        remedy = "the control plane tests conditional writes when it starts, and logs the result"
+        remedy = "the control plane tests conditional writes when it starts, and stops if they do not work"
         yield Finding(_SUBJECT, State.NOTE, f"cannot test the storage from here: {error}", remedy)
-        return
-    if not violations:
-        yield Finding(
-            _SUBJECT,
-            State.OK,
-            f"{endpoint} enforces conditional writes: exactly one concurrent writer succeeds",
-        )
-    if CREATED in violations:
-        yield Finding(
-            _SUBJECT,
-            State.MISSING,
-            f"{endpoint} does not enforce conditional creates: several concurrent writers succeed, or none",
-            "upgrade the storage; the control plane rejects new durable functions because their runs "
-            "would lose steps",
-        )
-    if REPLACED in violations:
-        yield Finding(
-            _SUBJECT,
-            State.NOTE,
-            f"{endpoint} does not enforce conditional updates: several concurrent writers succeed, or none",
-            "upgrade the storage; until then the control plane uses locks, and the StateStorageUnsafe "
-            "alert fires",
-        )
+    else:
+        found = f"{endpoint} enforces conditional writes: exactly one concurrent writer succeeds"
+        yield Finding(_SUBJECT, State.OK, found)
 
 
 def create_client(env: dict[str, str]) -> S3Client:
@@ -69,8 +53,7 @@ def create_client(env: dict[str, str]) -> S3Client:
         "the storage's keys", env.get("STORAGE_ACCESS_KEY_ID"), env.get("STORAGE_SECRET_ACCESS_KEY")
     )
     style = "virtual" if env.get("S3_FORCE_PATH_STYLE") == "false" else "path"
-    session = botocore.session.get_session()
-    client = session.create_client(
+    client = botocore.session.get_session().create_client(
         "s3",
         endpoint_url=env.get("S3_ENDPOINT"),
         region_name=env.get("AWS_REGION"),
@@ -84,7 +67,7 @@ def create_client(env: dict[str, str]) -> S3Client:
             request_checksum_calculation="when_required",
         ),
     )
-    return S3Client(client, session, connect=_TIMEOUT_SECONDS, read=_TIMEOUT_SECONDS, plain=False)
+    return S3Client(client)
 
 
 def service_environment(manifests: Sequence[Manifest]) -> dict[str, str]:

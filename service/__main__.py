@@ -1,6 +1,7 @@
 """Runs the control plane: `python -m service`.
 
-The exit status is 0 after a graceful shutdown, 2 for invalid settings, and 3 if the port is in use.
+The exit status is 0 after a graceful shutdown, 2 for invalid settings or unsuitable storage, and 3 if the
+port is in use.
 """
 
 # ruff: noqa: E402 - garbage collections would take a sixth of the time of the imports
@@ -37,6 +38,11 @@ gc.enable()
 
 _YOUNG_OBJECTS: Final = 20_000
 """Number of allocations that trigger a garbage collection. Two events allocate about this many."""
+_STORAGE_TEST_SECONDS: Final = 15.0
+"""How long the start waits for the test of the storage, well before the first liveness probe.
+
+After that, the readiness probe waits for it.
+"""
 
 
 def main(pod_identity: type[PodIdentity] = PodIdentity) -> int:
@@ -51,9 +57,10 @@ def application(settings: Settings, pod_identity: type[PodIdentity] = PodIdentit
         automation = create(settings.automation, tracer, pod_identity)
     except ValueError as error:  # The configured engine or state backend is not supported.
         raise SettingsError((str(error),)) from error
+    if problem := automation.deps.find_storage_problem(_STORAGE_TEST_SECONDS):
+        raise SettingsError((problem,))
     app = create_app(automation, settings.http, tracer)
     metrics = app.state.metrics
-    metrics.watch_state(automation.deps.stacks.is_unsafe)
     metrics.restricted_registry.register(
         CallbackCollector(failing_function_metrics, lambda: automation.health_monitor)
     )

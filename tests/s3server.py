@@ -36,13 +36,6 @@ def open_s3_backend(backend_url: str) -> S3Backend:
     return backend
 
 
-def open_with_boto3(backend_url: str) -> S3Backend:
-    """Open a backend that sends every request through boto3, so that requests can be recorded."""
-    backend = open_s3_backend(backend_url)
-    backend._s3._plain = False
-    return backend
-
-
 class Requests:
     """The requests that a backend makes from now on, as `GET key` and the like."""
 

@@ -12,51 +12,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+
 from automation.errors import DependencyUnavailable
 
 
 def fetch(url: str, target: Path, environ: Mapping[str, str]) -> None:
     """Download the object at `s3://bucket/key` to a file. Raises DependencyUnavailable."""
-    if not _try_fetch_with_obstore(url, target, environ):
-        _fetch_with_botocore(url, target, environ)
-
-
-def _try_fetch_with_obstore(url: str, target: Path, environ: Mapping[str, str]) -> bool:
-    """Download with obstore, which starts half a second faster. Return whether it succeeded.
-
-    The fallback, botocore, supports credentials other than access keys, and retries requests.
-    """
-    endpoint, path_style = environ.get("S3_ENDPOINT"), environ.get("S3_FORCE_PATH_STYLE") == "true"
-    if not environ.get("AWS_ACCESS_KEY_ID") or (endpoint and not path_style):
-        return False
-    from obstore.exceptions import BaseError
-    from obstore.store import S3Store
-
-    parsed_url = urlsplit(url)
-    try:
-        store = S3Store(
-            parsed_url.netloc,
-            config={"endpoint": endpoint} if endpoint else {},
-            region=environ["AWS_REGION"],
-            access_key_id=environ["AWS_ACCESS_KEY_ID"],
-            secret_access_key=environ["AWS_SECRET_ACCESS_KEY"],
-            virtual_hosted_style_request=not path_style,
-            client_options={"allow_http": True},
-            retry_config={"max_retries": 0},
-        )
-        with target.open("wb") as file:
-            for chunk in store.get(parsed_url.path.removeprefix("/")):
-                file.write(chunk)
-    except (BaseError, OSError, ValueError):
-        return False
-    return True
-
-
-def _fetch_with_botocore(url: str, target: Path, environ: Mapping[str, str]) -> None:
-    import boto3
-    from botocore.config import Config
-    from botocore.exceptions import BotoCoreError, ClientError
-
     parsed_url = urlsplit(url)
     style = "path" if environ.get("S3_FORCE_PATH_STYLE") == "true" else "virtual"
     client = boto3.client(

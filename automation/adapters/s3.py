@@ -10,9 +10,8 @@ the build context bucket.
 
 import io
 import itertools
-import logging
 import re
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
@@ -32,11 +31,9 @@ from automation.source.ignored_files import select_source_files
 from automation.source.languages import object_name
 from components import naming, stages
 from kn_common.aws_sessions import create_session
-from kn_common.state_storage import s3_contention
-from kn_common.state_storage.s3_client import S3Client, is_unsupported
+from kn_common.state_storage.s3_client import S3Client
+from kn_common.state_storage.s3_conditions import ABSENT, ConditionalWriter
 from kn_common.system import REAL, System
-
-_LOG: Final = logging.getLogger(__name__)
 
 _CONNECTIONS: Final = 32
 _READERS: Final = 16
@@ -77,7 +74,7 @@ class S3Store:
         self._context_bucket = settings.context_bucket
         self._source_bucket = settings.source_bucket
         self._limits = settings.source_limits
-        self._s3 = create_client(settings, system)
+        self._s3 = create_client(settings)
         self._threads = system.executor(_READERS, "s3")
 
     def read(self, source: ObjectLocation) -> Code:
@@ -242,7 +239,7 @@ def _to_member(key: str, size: int, etag: str | None) -> Member:
     return Member(size=size, place=key, version=(etag or "").strip('"'))
 
 
-def create_client(settings: AutomationSettings, system: System = REAL) -> S3Client:
+def create_client(settings: AutomationSettings) -> S3Client:
     """Return a client for the storage in the settings."""
     session = create_session()
     # Leave timestamps in responses as strings. Parsing one costs 0.3 ms, and few are used.
@@ -250,13 +247,7 @@ def create_client(settings: AutomationSettings, system: System = REAL) -> S3Clie
     if settings.access_key_id:
         session.set_credentials(settings.access_key_id, settings.secret_access_key)
     session.set_config_variable("region", settings.storage.region)
-    return S3Client(
-        _create_botocore_client(settings, session),
-        session,
-        connect=_CONNECT_SECONDS,
-        read=_READ_SECONDS,
-        system=system,
-    )
+    return S3Client(_create_botocore_client(settings, session))
 
 
 def _create_botocore_client(settings: AutomationSettings, session: botocore.session.Session) -> Any:
@@ -301,18 +292,15 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 """
 
 
-_CONDITIONAL_ATTEMPTS: Final = 5
-"""Rejected writes to an unchanged object after which the storage counts as lacking conditions."""
-_MAX_CONFLICTS: Final = 30
-
-
 class S3Objects:
     """See ObjectStore."""
 
     def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
         self._temporary_location = settings.context_bucket, ""
         self._durable_location = settings.long_term_storage
-        self._s3 = create_client(settings, system)
+        self._s3 = create_client(settings)
+        bucket, folder = self._locate(naming.CONDITION_TESTS)
+        self.writer = ConditionalWriter(self._s3, bucket, folder, system)
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
         with translate_object_errors(key):
@@ -320,31 +308,12 @@ class S3Objects:
 
     def create(self, key: str, body: bytes) -> bool:
         with translate_object_errors(key):
-            return self._s3.create(*self._locate(key), body)
+            etag = self.writer.update(*self._locate(key), lambda old: body if old is None else None, ABSENT)
+        return etag is not None
 
     def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
-        location, rejections = self._locate(key), Counter[str | None]()
         with translate_object_errors(key):
-            for _ in range(_MAX_CONFLICTS):
-                current, etag = self._s3.get_with_etag(*location) or (None, None)
-                if (body := change(current)) is None:
-                    return False
-                try:
-                    if self._s3.replace(*location, body, etag) is not None:
-                        return True
-                except ClientError as error:
-                    if not is_unsupported(error):
-                        raise
-                    break
-                rejections[etag] += 1
-                if rejections[etag] == _CONDITIONAL_ATTEMPTS:
-                    break
-            else:
-                raise DependencyUnavailable(f"other writers keep changing {key}; try again")
-            # Some storage rejects every condition. There, the last writer wins.
-            assert body is not None
-            self._s3.put(*location, body)
-            return True
+            return self.writer.update(*self._locate(key), change) is not None
 
     def delete(self, key: str) -> None:
         with translate_object_errors(key):
@@ -391,44 +360,3 @@ class _Body:
 
     def close(self) -> None:
         self._stream.close()
-
-
-class ConditionalWriteCheck:
-    """Probes the storage once and caches the result. Thread-safe."""
-
-    def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
-        self._settings = settings
-        self._system = system
-        self._lock = system.lock()
-        # AWS S3 supports conditional writes.
-        self._reason = None if settings.storage.endpoint else ""
-
-    def unsupported_reason(self) -> str:
-        """Return why new functions cannot be durable, or an empty string.
-
-        Raises DependencyUnavailable.
-        """
-        with self._lock:
-            if self._reason is None:
-                self._reason = self._probe()
-                if self._reason:
-                    _LOG.warning("rejecting new durable functions: %s", self._reason)
-            return self._reason
-
-    def _probe(self) -> str:
-        bucket, folder = self._settings.long_term_storage
-        s3 = create_client(self._settings, self._system)
-        try:
-            with translate_errors(f"s3://{bucket}/{folder}{naming.DURABLE_RUNS}", ours=True):
-                prefix = f"{folder}{naming.DURABLE_RUNS}conditions/"
-                ignored_conditions = s3_contention.find_broken_conditions(
-                    s3, bucket, prefix, (s3_contention.CREATED,), self._system
-                )
-        finally:
-            s3.client.close()
-        if s3_contention.CREATED not in ignored_conditions:
-            return ""
-        return (
-            f"the storage at {self._settings.storage.endpoint} does not support conditional writes "
-            "(exactly one writer must be able to create an object), so runs would lose steps"
-        )

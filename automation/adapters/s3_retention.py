@@ -44,8 +44,8 @@ class S3AgingObjects(S3Objects):
             if key.startswith(naming.CONTEXTS):  # It can be large, and never changes.
                 location = {"Bucket": bucket, "Key": full_key}
                 self._s3.client.copy_object(**location, CopySource=location, MetadataDirective="REPLACE")
-            elif stored := self._s3.get_with_etag(bucket, full_key):
-                self._s3.replace(bucket, full_key, *stored)
+            else:
+                self.writer.update(bucket, full_key, lambda content: content)
 
     def copy(self, source: str, target: str) -> None:
         with translate_object_errors("a copy"):

@@ -74,8 +74,6 @@ class DurableMetrics(NamedTuple):
     """Number of runs that this process handled, by outcome."""
     overdue: int
     """Number of runs that are more than a minute overdue."""
-    is_storage_unsafe: bool = False
-    """Whether runs may lose steps, because the storage ignores conditional writes."""
 
 
 class DurableRuns:
@@ -89,17 +87,13 @@ class DurableRuns:
         orchestrator: Orchestrator,
         starter: RunStarter,
         seconds: float,
-        unsupported_reason: Callable[[], str] = lambda: "",
         system: System = REAL,
     ) -> None:
-        """`unsupported_reason` returns why the storage cannot hold journals, or an empty string."""
         self._system = system
         self._orchestrator = orchestrator
         self._starter = starter
         self._seconds = seconds
         """How long a caller may wait for the end of a run."""
-        self._unsupported_reason = unsupported_reason
-        self._is_storage_unsafe = False
         self._is_closed = False
         self._handlers = BoundedExecutor(
             CHECKPOINT_THREADS, MAX_CHECKPOINTS, "checkpoints are being recorded", system
@@ -153,12 +147,11 @@ class DurableRuns:
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Schedule the timers that are due soon, and return their number."""
-        self._is_storage_unsafe = bool(self._unsupported_reason())
         return self._orchestrator.run_once(should_stop)
 
     def metrics(self) -> DurableMetrics:
         """Return the current metrics."""
-        return DurableMetrics(self._starter.outcomes, self._orchestrator.overdue, self._is_storage_unsafe)
+        return DurableMetrics(self._starter.outcomes, self._orchestrator.overdue)
 
     async def describe_steps(self, run: str) -> JournalJson:
         """Return a run's input, steps, progress and timeout for display."""

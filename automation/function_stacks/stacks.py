@@ -12,8 +12,7 @@ written its lease into the state therefore owns the stack until it releases the 
 `pulumi` and `python -m engine` take Pulumi's lock files and then read the state. The control
 plane therefore checks for locks before its first write and after its last one (see
 `kn_common/state_storage/stack_files.py`). A lock that appears in between may belong to a process that
-overwrites the record, so the event is reprocessed. If the storage ignores conditional writes, the control
-plane takes such locks itself and raises the alert StateStorageUnsafe.
+overwrites the record, so the event is reprocessed.
 """
 
 import contextlib
@@ -111,7 +110,7 @@ class FunctionStacks(StoredStacks):
     """The stacks of one project. See DeploymentEngine.
 
     `config` is the Pulumi configuration, for other tools that update a stack. `is_ordered` returns whether
-    the storage honours conditional writes. If it does not, or if that is not known yet, lock files are used.
+    conditional writes exclude each other. In a folder on some network file systems, lock files must do that.
     """
 
     def __init__(
@@ -120,7 +119,7 @@ class FunctionStacks(StoredStacks):
         objects: ObjectClient,
         project: str,
         config: Mapping[str, str],
-        is_ordered: Callable[[], bool | None] = lambda: True,
+        is_ordered: Callable[[], bool] = lambda: True,
     ) -> None:
         super().__init__(storage, objects, project, config)
         self._is_ordered = is_ordered
@@ -160,9 +159,6 @@ class FunctionStacks(StoredStacks):
 
     def remove_abandoned_locks(self) -> None:
         """Do nothing, because leases expire. An update removes an abandoned lock if it finds one."""
-
-    def is_unsafe(self) -> bool:
-        return self._is_ordered() is False
 
     def close(self, grace_seconds: float) -> None:
         del grace_seconds  # there are no background operations

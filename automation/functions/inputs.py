@@ -136,8 +136,6 @@ class EventInput:
     """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()
     """Numbers of the revisions that have unfinished durable runs."""
-    not_durable: str = ""
-    """Why the event cannot make a function durable, or empty."""
     differing_calls: int | None = None
     """As in Trial."""
     passes_replay_test: bool = False

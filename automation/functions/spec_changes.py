@@ -77,8 +77,7 @@ def _initial_spec(build: PreparedBuild | None) -> Spec:
 def apply_event(base: Spec, request: EventInput) -> Spec:
     """Return the spec with an event's settings. Only `function.deploy` and its aliases have any.
 
-    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or needs the proxy, or if
-    the storage cannot hold the runs of a function that becomes durable.
+    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or needs the proxy.
     """
     event = request.event
     if not isinstance(event, FunctionDeploy):
@@ -104,8 +103,6 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
             f"spec.durable: a function with the protocol {protocol} cannot be durable; set `durable: false`, "
             "or write it in Python, JavaScript or TypeScript"
         )
-    if request.not_durable and not base.configuration.durable:
-        raise InvalidEvent(f"spec.durable: {request.not_durable}")
     return spec
 
 

@@ -63,12 +63,10 @@ class _Policies:
         return event_admission.check_upgrade_evidence(event, state, self._deps)
 
     def enrich(self, request: EventInput, state: FunctionState) -> EventInput:
-        deps, event = self._deps, request.event
-        is_durable = isinstance(event, FunctionDeploy) and event.configuration.durable
+        deps = self._deps
         may_evict_revision = len(state.previous) >= revisions.HISTORY_LIMIT and state.may_have_runs
         return replace(
             request,
-            not_durable=deps.not_durable() if is_durable else "",
             differing_calls=deps.gates.max_differing_invocations(state.function),
             awaited=deps.open_runs.revisions(state.function) if may_evict_revision else frozenset(),
         )

@@ -88,7 +88,7 @@ def parse_owner(body: bytes | None) -> str:
 
 def is_empty(keys: Iterable[str]) -> bool:
     """Return whether a bucket has nothing but what a control plane may write before it is ready."""
-    return all(key == task_failures.KEY for key in keys)
+    return all(key == task_failures.KEY or key.startswith(naming.CONDITION_TESTS) for key in keys)
 
 
 def explain_owner(bucket: str, owner: str) -> tuple[str, str]:

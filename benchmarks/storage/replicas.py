@@ -26,7 +26,6 @@ from automation.periodic.periodic_tasks import PeriodicTask
 from automation.runs import failure_recorder
 from benchmarks.storage.environment import Environment
 from benchmarks.storage.pods import Pods
-from kn_common.state_storage.s3 import S3Backend
 from kn_common.system import REAL
 from service.servers.health import Health
 from tests.automation.memory_stores import MemoryScanCursor
@@ -69,8 +68,8 @@ class Replicas:
         with (
             patch.object(loop, "time", lambda: clock.elapsed),
             patch.multiple(REAL, time=lambda: start + clock.elapsed, monotonic=lambda: start + clock.elapsed),
-            # As on AWS: the storage is not probed, and the intervals are not those of the local platform.
-            patch.object(S3Backend, "is_ordered", lambda _: True),
+            # As on AWS: the storage is not tested, and the intervals are not those of the local platform.
+            patch("kn_common.state_storage.s3_conditions.is_aws", lambda _: True),
             patch.object(assembly, "LOCAL_LOG_SECONDS", LOG_SECONDS),
             patch.object(failure_recorder, "LOCAL_INTERVAL_SECONDS", failure_recorder.INTERVAL_SECONDS),
             asyncio.Runner(loop_factory=lambda: loop) as runner,

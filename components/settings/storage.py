@@ -45,15 +45,14 @@ class StorageSettings(Group):
     Default: AWS S3.
     """
     region: str = setting(values.storage_region, "", variable="AWS_REGION")
-    """Region name that the S3-compatible storage expects, such as `auto` (Cloudflare R2), `fr-par` or
-    `us-west-004`.
+    """Region name that the S3-compatible storage expects, such as `auto` (Cloudflare R2) or `fr-par`.
 
     Default: the value of `awsRegion`.
     """
     path_style: bool = setting(values.flag, True, variable="S3_FORCE_PATH_STYLE")
     """Whether the bucket name is part of the URL path.
 
-    Set it to `false` to put the bucket in the host name, as Alibaba OSS requires.
+    Set it to `false` to put the bucket in the host name.
     """
     access_key_id: str = setting(values.text, "")
     """Access key ID for S3-compatible storage.

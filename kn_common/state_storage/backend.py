@@ -81,12 +81,8 @@ class Backend(Protocol):
     def age(self, key: str) -> float | None:
         """Return a file's age in seconds by the storage's clock, or None if it does not exist."""
 
-    def is_ordered(self) -> bool | None:
-        """Return whether exactly one of several concurrent `replace` calls succeeds.
-
-        Returns None if this is not known yet. The result changes from True to False if conditional writes
-        stop working.
-        """
+    def is_ordered(self) -> bool:
+        """Return whether concurrent `replace` calls exclude each other without a lock."""
 
     def keeps_versions(self) -> bool:
         """Return whether the storage retains earlier versions of files. Called once."""

@@ -9,7 +9,6 @@ import builtins
 import contextlib
 import datetime
 import email.utils
-import logging
 import os
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
@@ -21,15 +20,15 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
 from kn_common.aws_sessions import create_session
-from kn_common.state_storage import s3_address, s3_contention
+from kn_common.state_storage import s3_address
 from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part, oldest_first
 from kn_common.state_storage.s3_address import S3Address
 from kn_common.state_storage.s3_cache import ObjectCache
-from kn_common.state_storage.s3_client import S3Client, is_absent, is_unsupported
-from kn_common.state_storage.s3_contention import IfMatch
+from kn_common.state_storage.s3_client import S3Client, is_absent
+from kn_common.state_storage.s3_conditions import ABSENT, ConditionalWriter
 from kn_common.state_storage.s3_retries import ATTEMPTS, RETRY_MODE, error_code, send
-from kn_common.system import REAL, System, Thread
+from kn_common.system import REAL, System
 
 CONNECT_TIMEOUT: Final = 5.0
 """Seconds to wait for a connection."""
@@ -55,13 +54,10 @@ _HINTS: Final = {
     "AuthorizationHeaderMalformed": "specify the bucket's region: ?region=…",
 }
 _MAX_ERROR_LENGTH: Final = 256
-_CONDITIONAL_DELAYS: Final = (0.0, 0.0, 0.2, 1.0)
-"""Delays before each attempt of a write that is rejected although the object has not changed."""
 _VERSIONING_UNKNOWN_CODES: Final = frozenset(
     ("AccessDenied", "NotImplemented", "MethodNotAllowed", "403", "501", "405")
 )
 """Errors of storages that do not report their versioning status."""
-_LOG: Final = logging.getLogger(__name__)
 
 
 class S3Backend:
@@ -75,19 +71,10 @@ class S3Backend:
         self._system = system
         self._address = s3_address.parse(url)
         self._cache = ObjectCache(system)
-        self._is_conditional = True
-        """Whether the storage honours If-Match and If-None-Match, as far as is known."""
-        # AWS supports it. Other storages are tested on first use.
-        self._if_match = None if self._address.endpoint else IfMatch(there=True, gone=True)
-        self._is_ordered = None if self._address.endpoint else True
-        self._probe_thread: Thread | None = None
-        self._was_trusted = False
-        """Whether `is_ordered` has returned True, so that callers may write without a lock."""
         self._keeps_versions: bool | None = None
         with _as_backend_error("open", self._address.url):
             try:
-                session = _session(self._address)
-                self.client = _client(self._address, session)
+                self.client = _client(self._address, _session(self._address))
                 """The boto3 client, for callers that observe its requests."""
             except ValueError as error:  # raised by botocore for a malformed endpoint
                 raise BackendError(f"cannot open {self._address.url}: {error}") from error
@@ -99,15 +86,8 @@ class S3Backend:
             )
             if value
         }
-        self._s3 = S3Client(
-            self.client,
-            session,
-            connect=CONNECT_TIMEOUT,
-            read=READ_TIMEOUT,
-            plain=_is_plain(self._address),
-            write_options=self._encryption,
-            system=system,
-        )
+        self._s3 = S3Client(self.client, self._encryption)
+        self.writer = ConditionalWriter(self._s3, self._address.bucket, self._key(".pulumi/tried/"), system)
 
     @property
     def url(self) -> str:
@@ -129,96 +109,26 @@ class S3Backend:
             self._send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
-        """Put the object with an ETag precondition. Retries like a durable write.
+        """Put the object with an ETag precondition. Retries like a durable write."""
 
-        If conditional writes do not work, the comparison and the write are separate requests.
-        """
-        with self._translate_errors("write", key):
-            self._send(lambda: self._cache.put(key, data, self._replace_once(key, data, known)), durable=True)
-
-    def _replace_once(self, key: str, data: bytes, known: bytes | None) -> str:
-        """Put the object once, and return its ETag."""
-        if self._is_conditional:
-            etag = self._put_conditionally(key, data, known)
-            if etag is None and self._etag_format_changed():
-                etag = self._put_conditionally(key, data, known)
-            if etag is not None:
-                return etag
-            self._disable_conditions(key)
-        location = self._address.bucket, self._key(key)
-        if self._s3.get(*location) not in (known, data):
-            raise Replaced(f"{self.url}/{key}")
-        return self._s3.put(*location, data)
-
-    def _put_conditionally(self, key: str, data: bytes, known: bytes | None) -> str | None:
-        """Put the object and return its ETag, or None if conditional writes do not work."""
-        location = self._address.bucket, self._key(key)
-        tag = None if known is None else self._cache.etag(key, known)
-        for delay in _CONDITIONAL_DELAYS:
-            if delay:
-                self._system.sleep(delay)
-            if tag and not self._if_match_support().there:
-                return None
-            if tag and not self._if_match_support().gone and self._s3.get_with_etag(*location) is None:
-                raise Replaced(f"{self.url}/{key}")
-            try:
-                new_etag = self._s3.replace(*location, data, tag and self._if_match_support().format(tag))
-            except ClientError as error:
-                if is_unsupported(error):
-                    return None
-                raise
-            if new_etag is not None:
-                return new_etag
-            current, tag = self._s3.get_with_etag(*location) or (None, None)
+        def change(current: bytes | None) -> bytes | None:
+            if current == known:
+                return data
             if current == data:  # The response to an earlier attempt was lost.
-                return tag or ""
-            if current != known:
-                raise Replaced(f"{self.url}/{key}")
-        return None
+                return None
+            raise Replaced(f"{self.url}/{key}")
 
-    def _etag_format_changed(self) -> bool:
-        """Test If-Match again, because an upgrade of the storage may change the format that it accepts."""
-        before = self._if_match
-        if before is None or not before.there:
-            return False
-        self._if_match = None
-        after = self._if_match_support()
-        return after.there and after.quoted != before.quoted
+        def request() -> None:
+            expected = ABSENT if known is None else (known, self._cache.etag(key, known))
+            etag = self.writer.update(self._address.bucket, self._key(key), change, expected)
+            self._cache.put(key, data, etag or "")
 
-    def _disable_conditions(self, key: str) -> None:
-        """Fall back to locks. Raises BackendError if the current write may not be protected by one."""
-        if self._is_conditional:
-            self._is_conditional = False
-            _LOG.warning("conditional writes do not work on %s: function stacks use locks", self.url)
-        if self._was_trusted:
-            raise BackendError(
-                f"cannot write {self.url}/{key}: conditional writes have stopped working. Nothing was "
-                "written; retry the operation, which will then use a lock"
-            )
+        with self._translate_errors("write", key):
+            self._send(request, durable=True)
 
-    def is_ordered(self) -> bool | None:
-        """See Backend. AWS is trusted. Other storage is tested in the background, from the first call."""
-        if not self._is_conditional:
-            return False
-        if self._is_ordered is None and not (self._probe_thread and self._probe_thread.is_alive()):
-            self._probe_thread = self._system.spawn(self._probe_conditional_writes, "storage-trial")
-        is_ordered = self._is_ordered
-        self._was_trusted |= bool(is_ordered)
-        return is_ordered
-
-    def _probe_conditional_writes(self) -> None:
-        folder = self._key(".pulumi/tried/")
-        with contextlib.suppress(ClientError, BotoCoreError):  # The next call tries again.
-            failed = s3_contention.find_broken_conditions(
-                self._s3, self._address.bucket, folder, system=self._system
-            )
-            self._is_ordered = not failed
-            if failed:
-                _LOG.warning(
-                    "%s does not let exactly one writer succeed with %s: function stacks use locks",
-                    self.url,
-                    " and ".join(sorted(failed)),
-                )
+    def is_ordered(self) -> bool:
+        """Return True, because `replace` fails on storage without conditional writes."""
+        return True
 
     def keeps_versions(self) -> bool:
         """See Backend. Without permission to check, versioning is assumed to be off."""
@@ -232,13 +142,6 @@ class S3Backend:
                     versioning = {}
             self._keeps_versions = versioning.get("Status") == "Enabled"
         return self._keeps_versions
-
-    def _if_match_support(self) -> IfMatch:
-        support = self._if_match
-        if support is None:
-            key = self._key(f".pulumi/{self._system.uuid().hex}.tried")
-            support = self._if_match = s3_contention.probe_if_match(self._s3, self._address.bucket, key)
-        return support
 
     def _send(self, request: Callable[[], object], *, durable: bool) -> None:
         send(request, durable=durable, system=self._system)
@@ -355,11 +258,6 @@ class S3Backend:
 
     def _translate_errors(self, verb: str, key: str) -> contextlib.AbstractContextManager[None]:
         return _as_backend_error(verb, f"{self.url}/{key}")
-
-
-def _is_plain(address: S3Address) -> bool:
-    """Return whether requests need only a signature, without encryption or checksum options."""
-    return not (address.anonymous or address.encryption or address.kms_key or address.request_checksums)
 
 
 def _session(address: S3Address) -> botocore.session.Session:

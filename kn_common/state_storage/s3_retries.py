@@ -1,7 +1,8 @@
 """The retry policy for S3 requests."""
 
 from collections.abc import Callable
-from typing import Final
+from http import HTTPStatus
+from typing import Any, Final
 
 from botocore.exceptions import ClientError, HTTPClientError
 from botocore.exceptions import ConnectionError as Unreachable
@@ -24,6 +25,23 @@ DURABLE_DELAYS: Final = (1.0, 1.2, 1.44, 1.728, 2.07, 2.49, 2.99, 3.58, 4.3, 5.1
 DURABLE_SECONDS: Final = 120.0
 """Deadline in seconds after which no further retry starts."""
 
+_CONFLICT_DELAY: Final = 0.05
+
+
+def retry_conflicts(client: Any) -> None:
+    """Make a botocore client retry the writes that get 409.
+
+    AWS responds with it during another conditional write. versitygw does when it cannot create a file, for
+    example because a concurrent deletion has removed the empty folder.
+    """
+
+    def find_delay(response: Any, attempts: int, **_: object) -> float | None:
+        is_conflict = response and response[0].status_code == HTTPStatus.CONFLICT
+        return _CONFLICT_DELAY * attempts if is_conflict and attempts < ATTEMPTS else None
+
+    for operation in ("PutObject", "CopyObject", "DeleteObject"):
+        client.meta.events.register(f"needs-retry.s3.{operation}", find_delay)
+
 
 def send(request: Callable[[], object], *, durable: bool, system: System = REAL) -> None:
     """Send a request. `durable` retries it for 30 seconds while the server fails or is busy."""
@@ -44,7 +62,7 @@ def _is_transient(error: Exception) -> bool:
     if not isinstance(error, ClientError):
         return True
     status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
-    return status >= 500 or status == 429 or error_code(error) in ("RequestTimeout", "SlowDown")
+    return status >= 500 or status in (409, 429) or error_code(error) in ("RequestTimeout", "SlowDown")
 
 
 def error_code(error: ClientError) -> str:

@@ -75,8 +75,6 @@ def durable_run_metrics(stats: DurableMetrics) -> Iterable[Metric]:
     yield _by_outcome("knative_lambda_durable_runs", text, stats.outcomes)
     text = "Durable runs that were due to resume at least a minute ago and have not resumed."
     yield _gauge("durable_overdue_runs", text, stats.overdue)
-    text = "1 if the storage lets several writers create the same object, so that runs can lose steps."
-    yield _gauge("durable_storage_unsafe", text, stats.is_storage_unsafe)
 
 
 def gate_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:

@@ -130,14 +130,6 @@ class Metrics(RequestMetrics):
             registry=self.restricted_registry,
         )
 
-    def watch_state(self, is_unsafe: Callable[[], bool]) -> None:
-        """Add a gauge that reports whether the state storage is unsafe."""
-        text = (
-            "1 if the storage does not enforce conditional writes, so that only locks protect function "
-            "records."
-        )
-        self.watch("knative_lambda_state_storage_unsafe", text, is_unsafe)
-
     def count_event(self, event_type: str, mode: Mode) -> None:
         """Count a decoded event, before its data is validated."""
         self.received.labels(metric_label(event_type), mode).inc()

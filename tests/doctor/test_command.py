@@ -7,7 +7,6 @@ import runpy
 import shutil
 import sys
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
@@ -17,13 +16,14 @@ from doctor.finding import Finding, State
 from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
-from kn_common.state_storage import s3_contention
+from kn_common.state_storage import s3_conditions
 from local.emulator.objectstore import ObjectStore
 from tests.automation.conftest import CODE, World
 from tests.automation.storage import s3_settings
 from tests.cluster.server import USES_DEV_NAMESPACES
 from tests.emulator.objectstore.conftest import serving
-from tests.tinyserver import Response, TinyServer
+from tests.fake_s3 import FakeS3
+from tests.servers import serve_in_thread
 
 pytestmark = pytest.mark.usefixtures("fast_keys")
 
@@ -130,20 +130,16 @@ def storage_findings(endpoint):
 
 
 def test_storage_must_enforce_conditional_writes(tmp_path, monkeypatch):
-    monkeypatch.setattr(s3_contention, "KEYS", 1)  # these stores are deterministic
+    monkeypatch.setattr(s3_conditions, "ROUNDS", 1)  # these stores are deterministic
     (tmp_path / "contexts").mkdir()
-    with serving(ObjectStore(tmp_path)) as store, TinyServer() as permissive:
-        no_body = SimpleNamespace(get=lambda timeout: None)
-        permissive.handler = lambda request: Response(headers={"ETag": '"1"'}, stream=no_body)
+    with serving(ObjectStore(tmp_path)) as store, serve_in_thread(FakeS3("ignores")) as permissive:
         assert (
             storage_findings(store.url)
             == f"ok: {store.url} enforces conditional writes: exactly one concurrent writer succeeds"
         )
         assert storage_findings(permissive.url) == (
-            f"missing: {permissive.url} does not enforce conditional creates: "
-            "several concurrent writers succeed, or none"
-            f"note: {permissive.url} does not enforce conditional updates: "
-            "several concurrent writers succeed, or none"
+            f"missing: the storage at {permissive.url} does not support conditional writes: "
+            "it ignores If-Match"
         )
 
     assert not list((tmp_path / "contexts").iterdir())

@@ -205,7 +205,7 @@ def test_label_cardinality_is_bounded(client):
 
 SENT = OutboxStats({("lifecycle", "sent"): 3}, 0, None)
 WAITING = OutboxStats({}, 2, NOW)
-RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
+RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2)
 
 
 @cases(
@@ -216,7 +216,6 @@ RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
     (collectors.drift_metrics, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
     (collectors.durable_run_metrics, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
     (collectors.durable_run_metrics, RUNS, "durable_overdue_runs 2.0"),
-    (collectors.durable_run_metrics, RUNS, "durable_storage_unsafe 1.0"),
     (collectors.outbox_metrics, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
     (collectors.outbox_metrics, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
     (collectors.outbox_metrics, SENT, "outbox_age_seconds 0.0"),

@@ -11,6 +11,7 @@ import signal
 import socket
 import ssl
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import httpx
 import pytest
@@ -30,6 +31,8 @@ from service.servers.server import (
 )
 from tests.automation.tables import cases
 from tests.certificate_authority import issue
+from tests.fake_s3 import FakeS3
+from tests.servers import serve_in_thread
 from tests.service.messages import CALL, binary
 from tests.service.server_process import REQUIRED_VARIABLES, Process
 from tests.waiting import eventually, eventually_async
@@ -166,6 +169,26 @@ def test_invalid_settings_exit_with_status_2(variables, reported, environ, capsy
 
     assert program.main() == 2
     assert reported in capsys.readouterr().err
+
+
+def test_storage_without_conditional_writes_exits_with_status_2(environ, capsys, monkeypatch):
+    monkeypatch.setattr(program, "_STORAGE_TEST_SECONDS", 600)  # real time: a slow machine must not matter
+    with serve_in_thread(FakeS3("501")) as storage:
+        environ.update(REQUIRED_VARIABLES, S3_ENDPOINT=storage.url, AWS_EC2_METADATA_DISABLED="true")
+        environ.update(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="secret")
+
+        assert program.main() == 2
+
+    assert f"the storage at {storage.url} does not support conditional writes" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("problem", "state"),
+    [("", "ok"), ("unsuitable", "unsuitable"), (None, "the test of conditional writes has not finished")],
+)
+async def test_readiness_waits_for_the_test_of_the_storage(problem, state, empty):
+    with mock.patch.dict(vars(empty.automation.deps), find_storage_problem=lambda seconds: problem):
+        assert (await empty.automation._readiness.states())["storage"] == state
 
 
 def test_startup_freezes_gc_and_rejects_unusable_certificate(environ, empty, capsys, monkeypatch):

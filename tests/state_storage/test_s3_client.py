@@ -1,9 +1,8 @@
-"""Tests the obstore client for small objects: endpoint, credentials, proxy and botocore fallback."""
+"""Tests the S3 client: its endpoint, credentials, proxy and certificates."""
 
 import datetime
 import json
 import os
-import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -11,14 +10,13 @@ import pytest
 from botocore.exceptions import ClientError, IncompleteReadError, SSLError
 from botocore.response import StreamingBody
 
-from automation.adapters.s3 import S3Store, create_client
+from automation.adapters.s3 import create_client
 from components.settings.storage import StorageSettings
-from kn_common.state_storage import s3_client, s3_retries
+from kn_common.state_storage import s3_retries
 from tests import s3server
 from tests.automation.storage import CONTEXTS, s3_settings
 from tests.certificates import Certificate
 from tests.servers import serve_in_thread
-from tests.waiting import eventually
 
 EMPTY_KEYS = {"access_key_id": "", "secret_access_key": ""}
 
@@ -61,7 +59,7 @@ class Handler(BaseHTTPRequestHandler):
         self.server.requests.append((self.command, self.path, key))
         if error_code := next((code for code in ("NoSuchKey", "NoSuchBucket") if code in self.path), ""):
             return self.respond(f"<Error><Code>{error_code}</Code></Error>", 404)
-        return self.respond("data" if self.command == "GET" else "", 503 if "busy" in self.path else 200)
+        return self.respond("data" if self.command == "GET" else "")
 
     def respond(self, text, status=200):
         self.send_response(status)
@@ -123,11 +121,16 @@ def test_missing_bucket_raises_error(opened, server):
         opened(server.url).get(CONTEXTS, "NoSuchBucket")
 
 
-def record_botocore_requests(objects):
-    """Return a list that collects the URLs that the botocore client requests from now on."""
-    sent = []
-    objects.client.meta.events.register("before-send.s3", lambda request, **_: sent.append(request.url))
-    return sent
+def find_url(objects, bucket):
+    """Return the URL that a read would request, without sending it."""
+
+    def intercept(request, **_):
+        raise LookupError(request.url)
+
+    objects.client.meta.events.register("before-send.s3", intercept)
+    with pytest.raises(LookupError) as raised:
+        objects.get(bucket, "key")
+    return str(raised.value).removesuffix("/key")
 
 
 @pytest.mark.parametrize(
@@ -146,16 +149,16 @@ def test_uses_endpoint_and_region_from_settings(opened, monkeypatch, settings, a
     monkeypatch.setenv("AWS_REGION", "elsewhere")
 
     storage = StorageSettings(**{"endpoint": "https://s3.test", **settings})
-    config = opened("", storage=storage)._store(CONTEXTS).config
+    objects = opened("", storage=storage)
 
-    assert config["endpoint_url_s3"] == address
-    assert config["region"] == settings.get("region", "us-west-2")
+    assert find_url(objects, CONTEXTS) == address
+    assert objects.client.meta.region_name == settings.get("region", "us-west-2")
 
 
 @pytest.mark.parametrize(
     "source", ["settings", "environment", "profile", "web-identity", "pod-identity", "instance"]
 )
-def test_uses_same_credentials_as_botocore(opened, server, monkeypatch, tmp_path, source):
+def test_finds_credentials(opened, server, monkeypatch, tmp_path, source):
     file = tmp_path / "file"
     file.write_text("[work]\naws_access_key_id = profile\naws_secret_access_key = secret\n")
     variables = {
@@ -182,16 +185,6 @@ def test_uses_same_credentials_as_botocore(opened, server, monkeypatch, tmp_path
     assert server.requests == [("GET", f"/{CONTEXTS}/key", source)]
 
 
-def test_refreshes_credentials_within_ten_minutes(opened, server):
-    objects = opened(server.url)
-    credentials = objects._store(CONTEXTS).credential_provider()
-
-    remaining = credentials["expires_at"] - datetime.datetime.now(datetime.UTC)
-
-    # obstore refreshes 5 minutes before expiry. botocore refreshes at least 10 minutes before expiry.
-    assert datetime.timedelta(minutes=5) < remaining < datetime.timedelta(minutes=15)
-
-
 @pytest.mark.parametrize("spared", [False, True])
 def test_honors_proxy_environment_variables(opened, server, monkeypatch, spared, nobody):
     for name in ("http_proxy", "no_proxy", "NO_PROXY"):
@@ -215,11 +208,7 @@ def test_trusts_certificate_from_ca_bundle(server, opened, monkeypatch, tmp_path
         opened(url).get(CONTEXTS, "key")
     monkeypatch.setenv("AWS_CA_BUNDLE", str(trusted.file))
 
-    objects = opened(url)
-    botocore_requests = record_botocore_requests(objects)
-
-    assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(botocore_requests) == authority
+    assert opened(url).get(CONTEXTS, "key") == b"data"
 
 
 def test_deletes_objects_individually(opened, server):
@@ -228,51 +217,20 @@ def test_deletes_objects_individually(opened, server):
     assert server.requests == [("DELETE", f"/{CONTEXTS}/a%20b/c", "local")]
 
 
-def test_falls_back_for_keys_obstore_would_normalize(opened, server):
-    objects = opened(server.url)
-    botocore_requests = record_botocore_requests(objects)
-
-    assert [objects.get(CONTEXTS, key) for key in ("/key", "a//b", "../key", "Icon\r")] == [b"data"] * 4
-    assert len(botocore_requests) == len(server.requests) == 4
-    assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(botocore_requests) == 4
-
-
-@pytest.mark.virtual_clock
-def test_falls_back_temporarily_after_bucket_failure(opened, server):
+def test_sends_unusual_keys_unchanged(opened, server):
     objects = opened(server.url)
 
-    with pytest.raises(ClientError):
-        objects.get(CONTEXTS, "busy")
-    botocore_requests = record_botocore_requests(objects)
-    assert objects.get(CONTEXTS, "key") == b"data"
-    time.sleep(s3_client.FALLBACK_SECONDS)
-    assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(botocore_requests) == 1
-
-
-def test_forked_process_can_remove_contexts(server):
-    store = S3Store(s3_settings(server.url))
-    store.remove_context("before")
-
-    child = os.fork()
-    if not child:
-        store.remove_context("after")
-        os._exit(0)
-    try:
-        _, status = eventually(lambda: os.waitpid(child, os.WNOHANG), until=any)
-    except AssertionError:
-        os.kill(child, 9)
-        os.waitpid(child, 0)
-        raise
-
-    assert status == 0
-    assert [path for _, path, _ in server.requests] == [f"/{CONTEXTS}/before", f"/{CONTEXTS}/after"]
-    store.close()
+    assert [objects.get(CONTEXTS, key) for key in ("/key", "a//b", "Icon\r")] == [b"data"] * 3
+    paths = [path.removeprefix(f"/{CONTEXTS}/") for _, path, _ in server.requests]
+    assert paths == [
+        "/key",
+        "a//b",
+        "Icon%0D",
+    ]
 
 
 def test_retries_truncated_response(s3_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     backend.write("a", b"data")
     errors = iter([IncompleteReadError(actual_bytes=1, expected_bytes=4)] * (s3_retries.ATTEMPTS - 1))
     read = StreamingBody.read
@@ -285,28 +243,6 @@ def test_retries_truncated_response(s3_url: str, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(StreamingBody, "read", truncated_read)
 
     assert backend.read("a") == b"data"
-
-
-@pytest.mark.parametrize(
-    ("option", "sent"),
-    [
-        pytest.param("", [], id="plain"),
-        pytest.param("&ssetype=AES256", ["PUT", "GET", "LIST", "COPY", "DELETE"], id="encrypted"),
-    ],
-)
-def test_uses_botocore_only_when_required(s3_url: str, option: str, sent: list[str]) -> None:
-    """A botocore request takes ten times as long."""
-    backend = s3server.open_s3_backend(s3_url + option)
-    requests = s3server.Requests(backend)
-
-    backend.write("folder/a", b"data")
-    assert backend.read("folder/a") == b"data"
-    assert backend.list("folder") == ["a"]
-    backend.copy("folder/a", "folder/b")
-    backend.delete("folder/b")
-
-    assert requests.made == sent
-    assert backend.list("folder") == ["a"]
 
 
 @pytest.mark.parametrize(
@@ -329,4 +265,4 @@ def test_uses_the_regional_endpoint(bucket, variables, endpoint, monkeypatch):
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     client = create_client(s3_settings("", storage=StorageSettings(region="eu-south-2")))
-    assert client._open_store(bucket).config["endpoint_url_s3"] == endpoint
+    assert find_url(client, bucket) == endpoint

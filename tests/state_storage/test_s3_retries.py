@@ -38,7 +38,7 @@ class _Raw(io.BytesIO):
 
 
 def test_write_survives_transient_errors(s3_url: str) -> None:
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     injector = FaultInjector(backend, 503, "SlowDown", times=20)
 
     backend.write("a", b"data")
@@ -48,7 +48,7 @@ def test_write_survives_transient_errors(s3_url: str) -> None:
 
 
 def test_gives_up_after_persistent_errors(s3_url: str) -> None:
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     injector = FaultInjector(backend, 500, "InternalError", times=10_000)
 
     with pytest.raises(BackendError, match="InternalError"):
@@ -62,7 +62,7 @@ def test_gives_up_after_persistent_errors(s3_url: str) -> None:
 
 
 def test_tolerates_failure_of_every_third_request(s3_url: str) -> None:
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     injector = FaultInjector(backend, 503, "SlowDown", times=10_000, every=3)
     FaultInjector(backend, 404, "NoSuchKey", times=10_000)  # the remaining requests then need no server
 
@@ -71,7 +71,7 @@ def test_tolerates_failure_of_every_third_request(s3_url: str) -> None:
 
 
 def test_does_not_retry_access_denied(s3_url: str) -> None:
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     injector = FaultInjector(backend, 403, "AccessDenied", times=10_000)
 
     with pytest.raises(BackendError, match=r"AccessDenied: no \(the credentials need s3:ListBucket"):

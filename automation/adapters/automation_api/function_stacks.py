@@ -100,10 +100,6 @@ class AutomationApiStacks(StoredStacks):
             for stack in self._storage.locked_stacks(self._project):
                 self._unlock_abandoned(self._ref(stack))
 
-    def is_unsafe(self) -> bool:
-        """Return False, because Pulumi uses its own locks on every backend."""
-        return False
-
     def close(self, grace_seconds: float) -> None:
         self._engine.close(grace_seconds)
         self._objects.close()

@@ -6,6 +6,7 @@ import stat
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 
 from engine import Engine, FileBackend, StackRef, open_backend
 from engine.tests.fake import Thing, World
@@ -60,9 +61,26 @@ def test_keys_match_pulumi_backend(s3_server: str, s3_credentials: None, world: 
     assert {"pre/fix/.pulumi/meta.yaml", "pre/fix/.pulumi/stacks/proj/dev.json"} <= set(keys)
 
 
+def test_storage_without_conditions_can_only_be_read(s3_url: str, world: World) -> None:
+    def reject_conditions(params: dict[str, object], **_: object) -> None:
+        if params.keys() & {"IfMatch", "IfNoneMatch"}:
+            raise ClientError({"Error": {"Code": "NotImplemented"}}, "PutObject")
+
+    stack, backend = StackRef("proj", "dev"), s3server.open_s3_backend(s3_url)
+    Engine(open_backend(s3_url), {"fake": world.provider}).up(stack, lambda: Thing("a", size=1))
+    backend.client.meta.events.register("provide-client-params.s3.PutObject", reject_conditions)
+    engine = Engine(backend, {"fake": world.provider})
+    exported = engine.export(stack)
+
+    assert engine.preview(stack, lambda: Thing("a", size=2)).changes == {"same": 1, "update": 1}
+    with pytest.raises(Exception, match="does not support conditional writes"):
+        engine.up(stack, lambda: Thing("a", size=2))
+    assert engine.export(stack) == exported
+
+
 def test_an_update_takes_few_requests(s3_url: str, world: World) -> None:
     """Pulumi's CLI needs some 17 PUTs and copies, 22 LISTs and 15 HEADs for the first of these."""
-    backend = s3server.open_with_boto3(s3_url)
+    backend = s3server.open_s3_backend(s3_url)
     engine = Engine(backend, {"fake": world.provider})
     stack = StackRef("proj", "dev")
     counts: list[dict[str, int]] = []
@@ -76,4 +94,4 @@ def test_an_update_takes_few_requests(s3_url: str, world: World) -> None:
     assert sum(same.values()) == lock + load + record
     writes, backup = 2, 1
     assert sum(changed.values()) == lock + load + record + writes + backup
-    assert sum(created.values()) <= 22
+    assert sum(created.values()) <= 23  # This includes the test of conditional writes.

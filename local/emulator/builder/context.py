@@ -1,13 +1,12 @@
 """The build context: downloaded and unpacked into a folder, or used in place."""
 
+import contextlib
+import shutil
 import sys
 import zlib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
-
-from obstore.exceptions import BaseError
-from obstore.store import S3Store
 
 from local.emulator.builder.errors import BuildError
 
@@ -41,30 +40,29 @@ def _download(location: str, work: Path, environ: Mapping[str, str]) -> Path:
         raise _failure(
             f"s3://{location} is missing the bucket or the key; expected s3://bucket/path/context.tar.gz"
         )
+    # Imported here, because it is slow and other contexts do not need it.
+    import botocore.session
+    from botocore.config import Config
+    from botocore.exceptions import BotoCoreError, ClientError
+
     archive = work / "context.tar.gz"
-    try:
-        with archive.open("wb") as file:
-            for chunk in _bucket(bucket, environ).get(key):
-                file.write(chunk)
-    except (BaseError, OSError) as error:
-        # obstore appends a multiline debug dump of the request.
-        cause = " ".join(str(error).partition("\n\nDebug source")[0].split())
-        raise _failure(f"failed to get s3://{location}: {cause}") from error
-    return archive
-
-
-def _bucket(name: str, environ: Mapping[str, str]) -> S3Store:
     path_style = environ.get("S3_FORCE_PATH_STYLE", "").lower() in ("1", "t", "true")
-    return S3Store(
-        name,
-        region=environ.get("AWS_REGION") or environ.get("AWS_DEFAULT_REGION") or "us-east-1",
-        endpoint=environ.get("S3_ENDPOINT") or None,
-        access_key_id=environ.get("AWS_ACCESS_KEY_ID"),
-        secret_access_key=environ.get("AWS_SECRET_ACCESS_KEY"),
-        virtual_hosted_style_request=not path_style,
-        client_options={"allow_http": True},
-        retry_config={"max_retries": 3},
-    )
+    try:
+        client = botocore.session.get_session().create_client(
+            "s3",
+            region_name=environ.get("AWS_REGION") or environ.get("AWS_DEFAULT_REGION") or "us-east-1",
+            endpoint_url=environ.get("S3_ENDPOINT") or None,
+            aws_access_key_id=environ.get("AWS_ACCESS_KEY_ID"),
+            aws_secret_access_key=environ.get("AWS_SECRET_ACCESS_KEY"),
+            config=Config(
+                s3={"addressing_style": "path" if path_style else "virtual"}, retries={"max_attempts": 3}
+            ),
+        )
+        with contextlib.closing(client), archive.open("wb") as file:
+            shutil.copyfileobj(client.get_object(Bucket=bucket, Key=key)["Body"], file)
+    except (BotoCoreError, ClientError, OSError) as error:
+        raise _failure(f"failed to get s3://{location}: {error}") from error
+    return archive
 
 
 def _unpack(file: Path, work: Path) -> Path:

@@ -6,14 +6,14 @@ import itertools
 import os
 import runpy
 import shutil
-from unittest import mock
 from unittest.mock import patch
 
 import pytest
 from botocore.exceptions import ClientError
 
 from automation.adapters import context_download, s3
-from automation.adapters.s3 import FIRST_PAGE_SIZE, ConditionalWriteCheck, S3Objects, S3Store
+from automation.adapters.s3 import FIRST_PAGE_SIZE, S3Objects, S3Store
+from automation.adapters.storage_check import StorageCheck
 from automation.errors import DependencyUnavailable, InvalidEvent, SourceDenied, SourceNotFound
 from automation.ports import ObjectLocation
 from automation.source.code import CHUNK_BYTES
@@ -27,6 +27,9 @@ from tests.automation.storage import CONTEXTS, s3_settings
 from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
+from tests.fake_s3 import FakeS3
+from tests.servers import serve_in_thread
+from tests.waiting import eventually
 
 
 @pytest.fixture(scope="module")
@@ -201,12 +204,38 @@ def test_update_is_repeated_after_a_concurrent_write(kind, stored, url, closed, 
     assert (seen, objects.get(key)) == ([stored, b"other"], b"other+mine")
 
 
-@cases(None, ClientError({"Error": {"Code": "NotImplemented"}}, "PutObject"))
-def test_update_works_without_conditional_writes(outcome, url, closed):
-    objects = closed(S3Objects(s3_settings(url)))
-    with mock.patch.object(S3Client, "replace", return_value=None, side_effect=outcome):
-        assert objects.update("key", lambda _: b"mine")
-    assert objects.get("key") == b"mine"
+def test_replicas_keep_each_others_changes_with_unquoted_etags(closed):
+    with serve_in_thread(FakeS3("unquoted")) as storage:
+        ours, theirs = (closed(S3Objects(s3_settings(storage.url))) for _ in range(2))
+        assert [objects.create("key", b"0") for objects in (ours, theirs)] == [True, False]
+        interruptions = [b"1"] * 6
+
+        def append(current):
+            if interruptions:
+                theirs.update("key", lambda old: old + interruptions.pop())
+            return current + b"2"
+
+        ours.update("key", append)
+        storage.asked.clear()
+        ours.update("key", append)
+        assert storage.asked == ["GET", "PUT"]
+        assert ours.get("key") == b"011111122"
+
+
+@pytest.mark.virtual_clock
+@cases("conflicts", "501", "ignores")
+def test_write_that_cannot_be_stored_is_an_error(kind, closed):
+    with serve_in_thread(FakeS3(kind)) as storage:
+        objects = closed(S3Objects(s3_settings(storage.url)))
+        writes = [lambda: objects.create("key", b""), lambda: objects.update("key", lambda _: b"")]
+        if kind == "conflicts":
+            objects.create("other", b"")
+            storage.fail = lambda method: (409, "OperationAborted") if method == "PUT" else None
+            writes.append(lambda: objects.put("key", b"", "text/plain"))
+        for write in writes:
+            with pytest.raises(DependencyUnavailable):
+                write()
+        assert objects.get("key") is None
 
 
 def test_update_never_overwrites_a_faster_writer(url, closed):
@@ -235,25 +264,19 @@ def test_durable_runs_use_state_bucket(url, buckets, closed):
     assert (buckets / CONTEXTS / "runs/r1").read_bytes() == b"other"
 
 
-@pytest.mark.virtual_clock
-def test_durable_functions_require_conditional_writes(url, buckets, monkeypatch):
-    monkeypatch.setattr(
-        "kn_common.state_storage.s3_contention.KEYS", 1
-    )  # more are for faults that show at times only
-    with proxy(url) as (failing_proxy, address):
-        failing_proxy.fail("PUT", "durable", failing_proxy.drop)
-        conditions = ConditionalWriteCheck(s3_settings(address))
-        with pytest.raises(DependencyUnavailable):
-            conditions.unsupported_reason()
-        failing_proxy.clear_faults()
-        assert conditions.unsupported_reason() == ""
-        failing_proxy.fail("PUT", "durable", failing_proxy.respond_with(200, b""))
-        assert (
-            "does not support conditional writes"
-            in ConditionalWriteCheck(s3_settings(address)).unsupported_reason()
-        )
-    assert {request.split("/")[1] for request in failing_proxy.requests} == {CONTEXTS}
-    assert not [path for path in (buckets / CONTEXTS).rglob("*") if path.is_file()]
+@cases(("heeds", ""), ("501", "it rejects If-Match"), ("compares first", "several concurrent writers"))
+def test_storage_check_is_repeated_after_an_outage(kind, problem, closed, monkeypatch):
+    monkeypatch.setattr("kn_common.state_storage.s3_conditions.ROUNDS", 1)  # This storage is deterministic.
+    with serve_in_thread(FakeS3(kind)) as storage:
+        settings = s3_settings(storage.url)
+        check = StorageCheck(settings, closed(S3Objects(settings)))
+        storage.fail = lambda method: (507, "NoSpaceLeftOnDevice")
+        assert eventually(lambda: check.find_problem(1), until=lambda found: found is not None) == ""
+        storage.fail = lambda method: None
+        found = eventually(lambda: check.find_problem(1), until=lambda found: found is not None)
+        assert (problem in found, bool(found), storage.objects) == (True, bool(problem), {})
+        storage.asked.clear()
+        assert (check.find_problem(1), storage.asked) == (found, [])
 
 
 def test_context_download_succeeds_or_reports_reason(url, buckets, tmp_path):

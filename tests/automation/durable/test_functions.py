@@ -120,14 +120,6 @@ async def test_listing_tolerates_unreadable_runs(shop, runs):
     assert await runs.progress_by_run([run.id, "unread"]) == {run.id: {}, "unread": {}}
 
 
-@cases("", "it lets several writers be first")
-def test_metrics_report_unsafe_storage(why, shop):
-    runs = DurableRuns(shop.executions, shop.functions, 1, lambda: why)
-    runs.run_once()
-    assert runs.metrics().is_storage_unsafe == bool(why)
-    runs.close(0)
-
-
 @cases(
     it_comes_back_in_time=(3, False, 4),
     it_stays_away=(100, False, 41),

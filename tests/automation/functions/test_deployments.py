@@ -34,7 +34,7 @@ NEW, HEALTHY, GROWN, RUNNING = (
     Function(one())
     for one in (factories.absent, healthy_state, factories.with_three_revisions, factories.running)
 )
-DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
+DURABLE = RUNNING.after(configure(durable=Durable()))
 TWO, BACK = NEW.after(runs("v1"), runs("v2")), [rollback(), ready()]
 AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
 
@@ -45,10 +45,6 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
     (NEW, configure(), {}, "cannot configure tp1/parser1: it is absent; send"),
     (RUNNING, [AWS, configure(durable=Durable())], {}, ""),
     (DURABLE, AWS, {}, "spec.env: AWS_ENDPOINT_URL_LAMBDA is reserved by the platform"),
-    (RUNNING, configure(durable=Durable()), NO_ROOM, "spec.durable: no room"),
-    (DURABLE, configure(durable=Durable(retention_days=3)), NO_ROOM, ""),
-    (DURABLE, configure(durable=None), NO_ROOM, ""),
-    (RUNNING, configure(min_scale=1), NO_ROOM, ""),
     (NEW, start(retry=True), {}, "no build to retry; send build.start"),
     (
         Function(factories.broken()),

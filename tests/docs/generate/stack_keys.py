@@ -134,7 +134,7 @@ SECTIONS = (
         "storage",
         "On S3, the stack creates the buckets. They are private, encrypted, versioned and accessible only\n"
         "over TLS. On S3-compatible storage, create the buckets yourself, and see\n"
-        "[Data retention](../operations/retention.md).",
+        "[S3-compatible storage](../operations/storage.md).",
     ),
     Section(
         "Container registry",

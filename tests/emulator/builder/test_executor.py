@@ -79,7 +79,7 @@ def test_reads_context_from_file_or_s3(builder, tmp_path):
 
     assert ({image.digest for image in images}, os.listdir(images[0].rootfs)) == ({images[0].digest}, ["x"])
     assert re.match("error resolving source context: failed to get s3://contexts/none.*NoSuchKey", missing)
-    assert ("status code: 403" in denied, "SignatureDoesNotMatch" in denied) == (True, True)
+    assert "SignatureDoesNotMatch" in denied
 
 
 def test_rejects_escaping_or_corrupt_archive(builder, tmp_path):

@@ -23,7 +23,6 @@ from components.manifests.observability.promql import (
     rate,
     selector,
     share,
-    total,
 )
 from components.manifests.storage_volume import WARNING_SHARE
 
@@ -176,22 +175,6 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="5m",
         summary="{{ $value }} durable runs are overdue and have not resumed.",
         command=scope.log("failed to process a durable run"),
-    )
-    runs = total(scope.service("knative_lambda_durable_runs_total"))
-    yield Alert(
-        name="DurableStorageUnsafe",
-        when=f"max({scope.service('knative_lambda_durable_storage_unsafe')}) > 0 and {runs} > 0",
-        lasts="0m",
-        summary="Durable functions are using storage that may lose their steps.",
-        command=scope.log("rejecting new durable functions"),
-    )
-    yield Alert(
-        name="StateStorageUnsafe",
-        when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
-        lasts="0m",
-        summary="The state backend lacks working conditional writes. Only locks prevent replicas from "
-        "overwriting each other's function records.",
-        command=scope.log("stacks use locks"),
     )
     free_bytes, size, free_inodes, inodes = (
         selector(f"kubelet_volume_stats_{name}", f'namespace="{stores.namespace_name(scope.namespace)}"')

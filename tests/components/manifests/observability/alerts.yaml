@@ -190,13 +190,6 @@
     knative_lambda_durable_overdue_runs{$service}: (0|2)x20
   at: 5m
   fires: ["2 durable runs are overdue and have not resumed."]
-- alert: DurableStorageUnsafe
-  case: the storage lets several writers create the same object, at last also for a durable function
-  series:
-    knative_lambda_durable_storage_unsafe{$service}: 1x30
-    knative_lambda_durable_runs_total{$service,outcome="begun"}: 0x10 (0|1)x20
-  at: 11m
-  fires: ["Durable functions are using storage that may lose their steps."]
 - alert: StoreVolumeFilling
   case: the registry runs out of bytes
   series:
@@ -213,12 +206,6 @@
   at: 5m
   labels: {persistentvolumeclaim: storage}
   fires: ["The volume of the storage has only 19% of its bytes or inodes free."]
-- alert: StateStorageUnsafe
-  case: the storage was changed for one that lets several writers be first
-  series:
-    knative_lambda_state_storage_unsafe{$service}: 0x10 (0|1)x20
-  at: 11m
-  fires: ["The state backend lacks working conditional writes. Only locks prevent replicas from overwriting each other's function records."]
 
 - alert: BuildFailureRateHigh
   case: over a tenth, and three in a quarter of an hour, fail for other reasons than their code

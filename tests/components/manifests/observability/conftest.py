@@ -94,7 +94,6 @@ def application(automation: Recorder) -> Starlette:
     metrics.restricted_registry.register(CallbackCollector(failing_function_metrics, lambda: troubles))
     metrics.restricted_registry.register(CallbackCollector(capacity_metrics, lambda: troubles.broken))
     metrics.registry.register(CallbackCollector(quota_metrics, dict))
-    metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_tenant=False)
     return app
 
