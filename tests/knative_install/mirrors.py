@@ -142,14 +142,14 @@ def _name(installer: Installer, image: str) -> str:
 
 
 def read_debian_tools() -> bytes:
-    archive = CACHE / "stores-trixie.tar"
+    archive = CACHE / "stores-trixie-2.tar"
     if not archive.exists():
         report("building the image of the registry and socat (cached for later runs)")
         partial = archive.with_suffix(".partial")
         run(
             "mmdebstrap",
             "--variant=essential",
-            "--include=docker-registry,socat",
+            "--include=docker-registry,e2fsprogs,socat",
             "--format=tar",
             "trixie",
             partial,

@@ -125,15 +125,21 @@ def address():
         yield f"{host}:{port}"
 
 
+@contextlib.contextmanager
+def mount(disk, folder):
+    folder.mkdir()
+    subprocess.run(["mount", "-o", "loop", disk, folder], check=True)
+    try:
+        yield folder
+    finally:
+        subprocess.run(["umount", "--lazy", folder], check=True)
+
+
 @pytest.fixture
 def volume(tmp_path):
-    (volume := tmp_path / "volume").mkdir()
     subprocess.run(["mkfs.ext4", "-q", "-m0", "-b4096", "-i16384", tmp_path / "disk", "64M"], check=True)
-    subprocess.run(["mount", "-o", "loop", tmp_path / "disk", volume], check=True)
-    try:
-        yield volume
-    finally:
-        subprocess.run(["umount", "--lazy", volume], check=True)
+    with mount(tmp_path / "disk", tmp_path / "volume") as folder:
+        yield folder
 
 
 @pytest.fixture
@@ -160,6 +166,28 @@ async def on_disk(volume, address, make_world, monkeypatch):
 def with_real_storage(test):
     needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a file system")
     return pytest.mark.long(needs_root(needs("go", "mkfs.ext4")(test)))
+
+
+@with_real_storage
+def test_confirmed_writes_survive_a_crash_of_the_node(volume, address, tmp_path, monkeypatch):
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "local")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "local-secret")
+    (volume / "buckets/state/existing/folder").mkdir(parents=True)
+    keys, content = ("existing/folder/stack.json", "new/folder/stack.json"), b"checkpoint" * 10_000
+    backend = open_backend(s3server.url(f"http://{address}", "state"))
+    with run_gateway(volume / "buckets", address):
+        for key in keys:
+            backend.replace(key, b"old", None)
+            backend.replace(key, content, b"old")
+        shutil.copy(tmp_path / "disk", tmp_path / "crashed")  # It lacks what is only in the page cache.
+
+    with (
+        mount(tmp_path / "crashed", tmp_path / "recovered") as after,
+        run_gateway(after / "buckets", address),
+    ):
+        for key in keys:
+            assert backend.read(key) == content
+            backend.replace(key, b"next", content)
 
 
 @with_real_storage
