@@ -5,7 +5,6 @@ import hashlib
 import http.client
 import os
 import re
-import tempfile
 import urllib.request
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -17,6 +16,7 @@ from components.knative_versions import PINNED_VERSION, load_releases
 from components.manifests.metadata import Manifest
 from components.manifests.operator_objects import list_images
 from components.operator_releases import GITHUB, INSTALLABLE, Operator
+from kn_common.atomic_files import write_atomically
 from kn_common.textfiles.yaml import loader
 
 LOCK_NAME: Final = "operators.lock"
@@ -72,7 +72,7 @@ class ReleaseFiles:
                 )
         if not self._folder and not cached:
             with contextlib.suppress(OSError):  # Without a cache, the file is downloaded again.
-                _write_atomically(_find_cache() / digest, content)
+                _write_file(_find_cache() / digest, content)
         return content
 
     def _fetch(self, path: str) -> bytes:
@@ -116,7 +116,7 @@ def write_bundle(folder: Path, *, mirror: str, lock: Path) -> list[str]:
         images.update(list_images(operator, files.load_objects(operator)))
         for path in operator.paths:
             content = files.read(path)
-            _write_atomically(folder / path, content)
+            _write_file(folder / path, content)
             sums[path] = _hash(content)
     _write_lock(folder / LOCK_NAME, sums)
     return sorted(images)
@@ -157,7 +157,7 @@ def _read_lock(lock: Path) -> dict[str, str]:
 def _write_lock(lock: Path, sums: Mapping[str, str]) -> None:
     text = _LOCK_HEADER + "".join(f"{digest}  {path}\n" for path, digest in sorted(sums.items()))
     try:
-        _write_atomically(lock, text.encode())
+        _write_file(lock, text.encode())
     except OSError as error:
         raise OperatorFileError(f"cannot write {lock}: {error}; make its folder writable") from error
 
@@ -175,9 +175,6 @@ def _read_cache(digest: str) -> bytes | None:
     return content if _hash(content) == digest else None
 
 
-def _write_atomically(file: Path, content: bytes) -> None:
+def _write_file(file: Path, content: bytes) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=file.parent) as folder:
-        temporary = Path(folder, file.name)
-        temporary.write_bytes(content)
-        temporary.replace(file)
+    write_atomically(file, content)

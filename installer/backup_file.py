@@ -8,8 +8,6 @@ import contextlib
 import dataclasses
 import hashlib
 import json
-import os
-import tempfile
 import zipfile
 import zlib
 from collections.abc import Iterator, Mapping
@@ -18,6 +16,7 @@ from pathlib import Path
 from typing import IO, Any, Final, TypeVar
 
 from engine.cli.exit_codes import CliError, usage_error
+from kn_common.atomic_files import PRIVATE, open_atomically
 
 FORMAT: Final = "knative-lambda-backup"
 FORMAT_VERSION: Final = 1
@@ -101,22 +100,17 @@ class Backup:
 def write_backup(path: Path, origin: Origin) -> Iterator[Writer]:
     """Write a file that only its owner can read. It gets its name only once it is complete."""
     try:
-        descriptor, partial = tempfile.mkstemp(".partial", f".{path.name}.", path.parent)
-        try:
-            with open(descriptor, "wb") as file:
-                # The fastest level, because code and logs are compressed already.
-                with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-                    yield (writer := Writer(archive))
-                    manifest = {"format": FORMAT, "version": FORMAT_VERSION, **vars(origin)}
-                    if writer.secrets:
-                        manifest["secrets"] = vars(writer.secrets)
-                    objects = [vars(entry) for entry in writer.entries]
-                    archive.writestr(MANIFEST, json.dumps({**manifest, "objects": objects}))
-                file.flush()
-                os.fsync(file.fileno())
-            os.replace(partial, path)
-        finally:
-            Path(partial).unlink(missing_ok=True)
+        with (
+            open_atomically(path, PRIVATE) as file,
+            # The fastest level, because code and logs are compressed already.
+            zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive,
+        ):
+            yield (writer := Writer(archive))
+            manifest = {"format": FORMAT, "version": FORMAT_VERSION, **vars(origin)}
+            if writer.secrets:
+                manifest["secrets"] = vars(writer.secrets)
+            objects = [vars(entry) for entry in writer.entries]
+            archive.writestr(MANIFEST, json.dumps({**manifest, "objects": objects}))
     except OSError as error:
         raise CliError(f"cannot write {path}: {error.strerror}") from error
 

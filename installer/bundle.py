@@ -15,6 +15,7 @@ from engine.cli.exit_codes import CliError
 from engine.cli.main import report_error
 from engine.cli.project import find
 from installer.project import has_project
+from kn_common.atomic_files import write_atomically
 
 
 def main(argv: Sequence[str]) -> int:
@@ -58,5 +59,5 @@ def _write(folder: Path, mirror: str) -> list[str]:
             scan.DATABASE,
         }
     )
-    (folder / "images.txt").write_text("".join(f"{image}\n" for image in images), encoding="utf-8")
+    write_atomically(folder / "images.txt", "".join(f"{image}\n" for image in images))
     return images

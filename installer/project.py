@@ -1,6 +1,5 @@
 """Finds or creates the Pulumi project, its state backend and its passphrase."""
 
-import os
 import secrets
 from collections.abc import Mapping
 from pathlib import Path
@@ -13,6 +12,7 @@ from engine.cli.project import FILE_NAMES, Project
 from engine.cli.session import Session
 from engine.cli.stack_file import StackFile
 from kn_common import textfiles
+from kn_common.atomic_files import PRIVATE, write_atomically
 from kn_lambda.scaffolding.environment_project import (
     DEFAULT_FOLDER,
     PASSPHRASE_FILE,
@@ -74,7 +74,7 @@ def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path
     folder.mkdir(mode=0o700, exist_ok=True)
     _ignore_in_git(project, f"{STATE_FOLDER}/")
     document = {**yaml_file.load(text, str(project.path)), "backend": {"url": folder.absolute().as_uri()}}
-    project.path.write_text(yaml_file.update_document(text, document), encoding="utf-8")
+    write_atomically(project.path, yaml_file.update_document(text, document))
     return folder
 
 
@@ -84,8 +84,7 @@ def provide_passphrase(session: Session) -> Path | None:
         return None
     path = session.project.folder / PASSPHRASE_FILE
     _ignore_in_git(session.project, PASSPHRASE_FILE)
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-        file.write(f"{secrets.token_urlsafe(32)}\n")
+    write_atomically(path, f"{secrets.token_urlsafe(32)}\n", PRIVATE, exclusive=True)
     return path
 
 
@@ -93,4 +92,4 @@ def _ignore_in_git(project: Project, pattern: str) -> None:
     path = project.folder / ".gitignore"
     text = textfiles.read(path) if path.exists() else ""
     if pattern not in text.splitlines():
-        path.write_text(f"{text.rstrip()}\n{pattern}\n".lstrip(), encoding="utf-8")
+        write_atomically(path, f"{text.rstrip()}\n{pattern}\n".lstrip())

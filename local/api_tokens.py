@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+from kn_common.atomic_files import PRIVATE, write_atomically
 from kn_lambda.config.local_platforms import LOCAL, TOKENS
 from local.emulator.addresses import Addresses, provide_secret
 
@@ -18,9 +19,8 @@ def write_token_list(addresses: Addresses) -> Path:
     """Write the file with the tokens' names and permissions, and return its path."""
     path = Path(addresses.data) / "api-tokens"
     tokens = {user: tokens_file(addresses, user).read_text().strip() for user in TOKENS}
-    path.touch(mode=0o600)
     lines = (f"{token} name={name} rights=deploy,approve,tokens\n" for name, token in tokens.items())
-    path.write_text("".join(lines))
+    write_atomically(path, "".join(lines), PRIVATE)
     return path
 
 

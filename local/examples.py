@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum, auto
 from pathlib import Path
 
+from kn_common.atomic_files import write_atomically
 from kn_lambda.errors import CommandError
 from kn_lambda.project.project_files import list_files
 from local.client import TENANT, Client, source_prefix
@@ -103,8 +104,5 @@ class ExampleTracker:
 
     def _record(self, name: str, deployed: DeployedExample) -> None:
         self._recorded[name] = deployed
-        staging = self._path.with_suffix(".new")
-        staging.write_text(
-            json.dumps({name: asdict(entry) for name, entry in self._recorded.items()}, indent=1)
-        )
-        staging.replace(self._path)
+        entries = {name: asdict(entry) for name, entry in self._recorded.items()}
+        write_atomically(self._path, json.dumps(entries, indent=1))

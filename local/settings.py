@@ -17,6 +17,7 @@ from components.settings.delivery import DeliverySettings
 from components.settings.functions import FunctionSettings
 from components.settings.registry import RegistrySettings
 from components.settings.storage import StorageSettings
+from kn_common.atomic_files import PRIVATE, write_atomically
 from kn_common.variables import to_variables, variable_name
 from local import stack, stack_configuration, start_message
 from local.api_tokens import write_token_list
@@ -102,8 +103,7 @@ def write_outcome_key(addresses: Addresses, key: str) -> dict[str, str]:
     if not key:
         return {}
     path = Path(addresses.data, "outcome-key")
-    path.touch(mode=0o600)
-    path.write_text(key)
+    write_atomically(path, key, PRIVATE)
     return to_variables(ControlPlaneVariables, outcome_key_file=str(path))
 
 

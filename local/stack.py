@@ -12,6 +12,7 @@ import threading
 import urllib.request
 from pathlib import Path
 
+from kn_common.atomic_files import PRIVATE, write_atomically
 from local.emulator.addresses import (
     ACCESS_KEY,
     ENVIRONMENT,
@@ -49,9 +50,7 @@ def rewrite_kubeconfig_paths(data: Path) -> None:
         before = state.read_text()
         after = _KUBECONFIG.sub(lambda path: json.dumps(str(data / path[1])), before)
         if after != before:
-            staging = state.with_suffix(".new")
-            staging.write_text(after)
-            staging.replace(state)
+            write_atomically(state, after)
 
 
 def up(addresses: Addresses, configuration: StackConfiguration, *, lost: bool = False) -> dict[str, int]:
@@ -123,5 +122,4 @@ def _write_service_kubeconfig(addresses: Addresses) -> None:
         token = json.load(response)["status"]["token"]
     config["users"][0]["user"] = {"token": token}
     path = Path(addresses.data) / "service-kubeconfig"
-    path.touch(mode=0o600)
-    path.write_text(json.dumps(config))
+    write_atomically(path, json.dumps(config), PRIVATE)

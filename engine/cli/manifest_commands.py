@@ -14,6 +14,7 @@ from engine import StackRef
 from engine.cli.exit_codes import CliError, no_such_stack, usage_error
 from engine.cli.session import Session
 from kn_common import textfiles
+from kn_common.atomic_files import PRIVATE, write_atomically
 
 if TYPE_CHECKING:
     from engine.kubernetes.yaml.export import Export
@@ -86,11 +87,10 @@ def _replace_files(folder: Path, files: Mapping[str, str], *, private: bool) -> 
     """
     stale = {entry for entry in _previous_export_files(folder) if entry.endswith(".yaml")}
     folder.mkdir(parents=True, exist_ok=True)
-    for name in stale | files.keys():
-        (folder / name).unlink(missing_ok=True)
     for name, text in files.items():
-        (folder / name).touch(mode=0o600 if private else 0o666)
-        (folder / name).write_text(text, encoding="utf-8")
+        write_atomically(folder / name, text, PRIVATE if private else 0o666)
+    for name in stale - files.keys():
+        (folder / name).unlink(missing_ok=True)
 
 
 def _previous_export_files(folder: Path) -> set[str]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from engine.cli.backend import home, read_settings
 from engine.cli.project import Project
+from kn_common.atomic_files import write_atomically
 from kn_common.state_storage.stack_names import ORGANIZATION
 
 
@@ -47,7 +48,7 @@ class Selection:
             self._path.unlink(missing_ok=True)
             return
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        self._path.write_text(json.dumps(settings))
+        write_atomically(self._path, json.dumps(settings))
 
 
 def _stacks(settings: Mapping[str, Any]) -> dict[str, Any]:

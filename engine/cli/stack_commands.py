@@ -15,6 +15,7 @@ from engine.reporting.masking import MASK
 from engine.state import urns
 from engine.state.checkpoint import number
 from kn_common import textfiles
+from kn_common.atomic_files import write_atomically
 
 
 def show(session: Session, args: argparse.Namespace) -> int:
@@ -120,7 +121,7 @@ def export(session: Session, args: argparse.Namespace) -> int:
     deployment = engine.export(session.stack, show_secrets=args.show_secrets)
     text = json.dumps(deployment, indent=4, ensure_ascii=False)
     if args.file:
-        Path(args.file).write_text(text + "\n", encoding="utf-8")
+        write_atomically(Path(args.file), text + "\n")
     else:
         session.terminal.out.file.write(text + "\n")
     return 0

@@ -4,13 +4,13 @@ It is written in Pulumi's layout. Comments and unknown keys are preserved.
 """
 
 import copy
-import os
 from pathlib import Path
 from typing import Any
 
 from engine.cli import yaml_file
 from engine.cli.exit_codes import usage_error
 from kn_common import textfiles
+from kn_common.atomic_files import write_atomically
 
 
 class StackFile:
@@ -49,9 +49,7 @@ class StackFile:
 
     def _write(self, text: str) -> None:
         self.path.parent.mkdir(parents=True, exist_ok=True)
-        temporary = self.path.with_name(f"{self.path.name}.{os.getpid()}.tmp")
-        temporary.write_text(text, encoding="utf-8")
-        temporary.replace(self.path)
+        write_atomically(self.path, text)
         self._text = text
 
     def _reject_unsupported(self, provider: str) -> None:

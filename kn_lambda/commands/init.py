@@ -9,6 +9,7 @@ from typing import Final
 from automation.source.handler_files import SCRIPTS
 from automation.specs.manifest import MANIFESTS
 from automation.specs.schema import build_schema
+from kn_common.atomic_files import write_atomically
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import function_names
 from kn_lambda.scaffolding.starters import PROJECT_FILES, create_project
@@ -85,7 +86,7 @@ def _write(folder: Path, files: Mapping[str, str], action: str, args: Namespace,
     try:
         for name, text in files.items():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            (folder / name).write_text(text, "utf-8", newline="\n")
+            write_atomically(folder / name, text)
     except OSError as error:
         raise CommandError(f"cannot {action[:-1]} {folder}: {error.strerror}", Exit.USAGE_ERROR) from None
     output.result({"folder": str(folder)}, str(folder), [str(folder)])

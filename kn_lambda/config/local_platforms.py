@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from kn_common.atomic_files import write_atomically
 from kn_lambda import platform_code
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.output import sanitize
@@ -88,9 +89,7 @@ def register(data: Path, addresses: Addresses, state: Path) -> None:
     """Record a trusted platform's addresses, replacing its previous ones. Raises OSError."""
     file = _registry_file(data, state)
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    temporary_file = file.with_suffix(f".{os.getpid()}")
-    temporary_file.write_text(json.dumps(addresses._asdict()))
-    temporary_file.replace(file)
+    write_atomically(file, json.dumps(addresses._asdict()))
 
 
 @contextlib.contextmanager

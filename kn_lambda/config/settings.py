@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kn_common import textfiles
+from kn_common.atomic_files import PRIVATE, write_atomically
 from kn_lambda.config import local_platforms
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER, TOKENS
 from kn_lambda.errors import CommandError, Exit
@@ -116,13 +117,9 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
     """
     import yaml
 
-    temporary = path.with_suffix(f".{os.getpid()}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with open(descriptor, "w", encoding="utf-8") as file:
-            yaml.safe_dump(dict(content), file, sort_keys=False)
-        temporary.replace(path)
+        write_atomically(path, yaml.safe_dump(dict(content), sort_keys=False), PRIVATE)
     except OSError as error:
         raise CommandError(
             f"cannot write {path}: {error.strerror}",

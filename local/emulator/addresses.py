@@ -8,6 +8,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from kn_common.atomic_files import PRIVATE, write_atomically
 from kn_common.loopback import LOOPBACK_HOSTS
 
 ENVIRONMENT = "local"
@@ -39,9 +40,8 @@ OBJECTS = "objects.jsonl"
 
 def provide_secret(path: Path) -> str:
     """Return the secret in a file that only this user can read. The first call creates it."""
-    if not path.exists():
-        path.touch(mode=0o600)
-        path.write_text(f"{secrets.token_urlsafe(24)}\n")
+    if not path.exists() or not path.stat().st_size:
+        write_atomically(path, f"{secrets.token_urlsafe(24)}\n", PRIVATE)
     return path.read_text().strip()
 
 
@@ -86,11 +86,8 @@ class Addresses:
 
     def save(self, name: str = _FILE) -> None:
         """Write a file into the data folder, atomically."""
-        target = Path(self.data) / name
-        temporary = target.with_suffix(".tmp")
-        temporary.touch(mode=0o600)  # The Broker's address contains its key.
-        temporary.write_text(json.dumps(dataclasses.asdict(self), indent=1))
-        temporary.replace(target)
+        text = json.dumps(dataclasses.asdict(self), indent=1)
+        write_atomically(Path(self.data) / name, text, PRIVATE)  # The Broker's address contains its key.
 
     @classmethod
     def load(cls, data: Path, name: str = _FILE) -> "Addresses":

@@ -28,6 +28,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
+from kn_common.atomic_files import write_atomically
+
 _VISIBLE = "[!.]*"
 """Excludes the files that Finder adds to a folder."""
 DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
@@ -171,10 +173,7 @@ class ImageStore:
                 f"cannot use {reference!r} as a tag because it contains a digest; expected repo:tag"
             )
         self._read(digest)
-        handle, name = tempfile.mkstemp(prefix="tag-", dir=self._tmp)
-        with os.fdopen(handle, "w") as file:
-            file.write(digest)
-        os.replace(name, self._tag_file(parsed))
+        write_atomically(self._tag_file(parsed), digest)
 
     def resolve(self, reference: str) -> Image:
         """Return the image of `repo[:tag]`, `repo@sha256:…`, `repo:tag@sha256:…` or a bare `sha256:…`.

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+from kn_common.atomic_files import PRIVATE, open_atomically
+
 COMPACT_FROM_BYTES = 4 << 20
 
 
@@ -59,19 +61,10 @@ class LineFile:
     def _rewrite(self) -> None:
         """Atomically replace the content with the current state."""
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        staging = self._path.with_suffix(".new")
-        file = os.open(staging, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
-        size = 0
-        try:
-            for line in self._state():
-                size += _write(file, encode(line) + b"\n", size)
-            os.fsync(file)
-            staging.replace(self._path)
-        except BaseException:
-            os.close(file)
-            raise
+        with open_atomically(self._path, PRIVATE) as file:
+            size = sum(file.write(encode(line) + b"\n") for line in self._state())
         self.close()
-        self._file, self._size = file, size
+        self._file, self._size = os.open(self._path, os.O_WRONLY | os.O_APPEND), size
         # Twice the remaining size, so that the cost of rewriting stays in proportion to the appended data.
         self._threshold = max(COMPACT_FROM_BYTES, 2 * size)
 

@@ -57,7 +57,9 @@ def read_release(server):
 
 
 @pytest.mark.timeout(3600)
-def test_functions_and_waiting_runs_survive_the_upgrade(workstation, installation, empty_cluster, chosen_keys):
+def test_functions_and_waiting_runs_survive_the_upgrade(
+    workstation, installation, empty_cluster, chosen_keys
+):
     def find_runs(state):
         runs = workstation.query("runs", "ls", "order", "--output=json")
         return [run for run in runs if run["state"] == state]

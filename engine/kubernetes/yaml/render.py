@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 from engine.provider import ProviderError
+from kn_common.atomic_files import PRIVATE, write_atomically
 
 Json = dict[str, Any]
 
@@ -21,10 +22,9 @@ class Renderer:
         path = self.path(document)
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            path.touch(mode=0o600)
             # The libyaml dumper is five times faster, but PyYAML may be built without it.
             dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-            path.write_text(yaml.dump(document, Dumper=dumper))
+            write_atomically(path, yaml.dump(document, Dumper=dumper), PRIVATE)
         except OSError as error:
             raise ProviderError(f"the YAML file {path} cannot be written: {error}") from error
 

@@ -1,7 +1,9 @@
 """The `stack` commands."""
 
+import errno
 import json
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -79,6 +81,13 @@ def test_exported_stacks_can_be_imported_again(deployed: SampleProject, tmp_path
         json.loads(path.read_text())["deployment"]["resources"]
         == (json.loads(deployed.ok("export"))["deployment"]["resources"])
     )
+
+
+def test_failed_export_keeps_the_earlier_one(deployed: SampleProject) -> None:
+    path = deployed.write("state.json", "earlier")
+    with mock.patch("os.fsync", side_effect=OSError(errno.ENOSPC, "No space left on device")):
+        assert deployed.run("stack", "export", "--file", str(path)).code != 0
+    assert path.read_text() == "earlier"
 
 
 def test_export_reveals_secrets_only_on_request(deployed: SampleProject) -> None:

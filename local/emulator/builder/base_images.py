@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
+from kn_common.atomic_files import PRIVATE, write_atomically
 from local.emulator.builder.build import ENVIRONMENT_FILE
 from local.emulator.builder.run_commands import passthrough_variables
 from local.emulator.images import ImageConfig, ImageStore
@@ -133,11 +134,7 @@ def _executor(images: ImageStore, repo_root: Path, cache_dir: Path) -> ImageConf
 def _save_environment(file: Path) -> None:
     # The settings are kept out of the image's configuration, because an index URL may contain a password.
     # Only the owner can read this file.
-    staging = file.with_name(f"{file.name}.{os.getpid()}")
-    staging.unlink(missing_ok=True)
-    with os.fdopen(os.open(staging, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as opened:
-        json.dump(passthrough_variables(os.environ), opened)
-    staging.replace(file)
+    write_atomically(file, json.dumps(passthrough_variables(os.environ)), PRIVATE)
 
 
 def _make_environment(folder: Path) -> None:

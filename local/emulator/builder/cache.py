@@ -13,7 +13,6 @@ Several builders may use it at once, because entries appear by an atomic rename.
 import contextlib
 import fcntl
 import json
-import os
 import shutil
 import tempfile
 import time
@@ -21,6 +20,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from kn_common.atomic_files import write_atomically
 from local.emulator.builder.files import Difference, merge, transfer
 
 _MIN_RETENTION_SECONDS = 24 * 3600.0
@@ -95,10 +95,7 @@ class Cache:
 
     def add_result(self, key: str, digest: str, created: float) -> None:
         """Store the image's digest. `created` is the time of its oldest layer."""
-        handle, name = tempfile.mkstemp(dir=self.work)
-        with os.fdopen(handle, "w") as file:
-            json.dump({"digest": digest, "created": created}, file)
-        os.replace(name, self._results / key)
+        write_atomically(self._results / key, json.dumps({"digest": digest, "created": created}))
 
     @contextlib.contextmanager
     def exclusive(self, kind: str, key: str) -> Iterator[None]:
