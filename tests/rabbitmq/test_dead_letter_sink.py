@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from components.manifests import rabbitmq_topology
+from components.manifests.dead_letters import COMPUTE
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, PASSWORD
 from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, Forked, spawn
@@ -108,7 +109,7 @@ def test_largest_event_fits_memory_limit(start, vhost, rabbit):
 
     assert statuses == [202] * 3
     peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{sink.process.pid}/status").read_text())
-    assert int(peak[1]) < 128 * 1024, "the container's limit"
+    assert int(peak[1]) < 0.8 * COMPUTE.memory_limits * 1024
 
 
 def test_rejects_event_with_missing_attributes(start, waiting):

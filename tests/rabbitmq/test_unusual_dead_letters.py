@@ -12,6 +12,7 @@ import pytest
 from pamqp import commands
 
 from automation.events.size_limits import MAX_DELIVERY_BYTES
+from components.manifests.dead_letters import COMPUTE
 from tests.rabbitmq.conftest import ARGS, TYPE
 from tests.rabbitmq.sinks import LETTER, ids, list_dead_letters, spawn
 from tests.waiting import eventually
@@ -103,7 +104,7 @@ async def test_message_that_cannot_be_published_again_fails_alone(start, rabbit,
     assert (report["replayed"], "too large" in report["failures"][0]["error"]) == (1, True)
 
 
-def test_largest_rejected_event_is_stored_and_listed_within_the_memory_limit(start):
+def test_largest_rejected_event_is_stored_listed_and_replayed_within_the_memory_limit(start, taker):
     sink = start(launch=spawn, PATIENCE_SECONDS="20")
     event = {"id": "large", "source": "shop", "specversion": "1.0", "type": TYPE}
     event["data_base64"] = base64.b64encode(os.urandom(MAX_DELIVERY_BYTES)).decode()
@@ -117,5 +118,6 @@ def test_largest_rejected_event_is_stored_and_listed_within_the_memory_limit(sta
 
     sizes = [letter["size_bytes"] for letter in list_dead_letters(sink)["letters"]]
     assert (statuses, sizes) == ([202] * 2, [MAX_DELIVERY_BYTES] * 2)
+    assert sink.api_request("POST", "/api/dlq/replay", json={"force": True}).json()["replayed"]
     peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{sink.process.pid}/status").read_text())
-    assert int(peak[1]) < 128 * 1024, "the container's limit"
+    assert int(peak[1]) < 0.8 * COMPUTE.memory_limits * 1024
