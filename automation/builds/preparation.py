@@ -173,11 +173,27 @@ def open_code(
         source, files = locations[-1], in_memory(event.code)
     else:
         source, files = find_code(locations, store)
-    with archives.open_source(files, settings.source_limits, request.handler or "") as unpacked:
+    with (
+        _translate_source_errors(),
+        archives.open_source(files, settings.source_limits, request.handler or "") as unpacked,
+    ):
         if repeated:
             yield source, build_context.source_files(unpacked, repeated.handler)
         else:
             yield source, name_entry_file(unpacked, event.language)
+
+
+@contextlib.contextmanager
+def _translate_source_errors() -> Iterator[None]:
+    """Blame the sender for what only the files can cause, so that the deployment is not retried."""
+    try:
+        yield
+    except (InvalidManifest, UnknownLanguage) as error:
+        raise invalid_source_error([str(error)]) from error
+    except RecursionError as error:
+        raise invalid_source_error(
+            ["a manifest is nested too deeply; move its data to another file"]
+        ) from error
 
 
 def _compare_with_cluster(
@@ -263,20 +279,15 @@ def _check_upgrade(code: Code, detected: DetectedHandler, request: CodeRequest) 
 def _prepare_proxy(
     code: Code, handler: str, settings: AutomationSettings, wrappers: Wrappers
 ) -> tuple[Proxy | None, dict[str, bytes]]:
-    """Return the proxy that a handler setting asks for, and the files that build it. Raises InvalidEvent."""
+    """Return the proxy that a handler setting asks for, and its files. Raises InvalidManifest."""
     protocol, command = protocols.parse_setting(handler)
     if protocol not in (protocols.HTTP, protocols.LAMBDA):
         return None, {}
-    try:
-        program = proxy_builds.in_shell(command) if command else ()
-        if not program and settings.environment == "local":  # It has no registry that could tell.
-            program = proxy_builds.find_declared_command(code)
-        proxy = Proxy(protocol=protocol, program=program)
-        return proxy, proxy_builds.generate_files(
-            code, wrappers[GO.name], settings.toolchain(GO, None), proxy
-        )
-    except InvalidManifest as error:
-        raise invalid_source_error([str(error)]) from error
+    program = proxy_builds.in_shell(command) if command else ()
+    if not program and settings.environment == "local":  # It has no registry that could tell.
+        program = proxy_builds.find_declared_command(code)
+    proxy = Proxy(protocol=protocol, program=program)
+    return proxy, proxy_builds.generate_files(code, wrappers[GO.name], settings.toolchain(GO, None), proxy)
 
 
 def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: str) -> Iterator[str]:
@@ -322,7 +333,7 @@ def _constraints_of_build(
     build: Build | Deployment,
     detected: DetectedHandler,
 ) -> list[VersionConstraint]:
-    """Return the version constraints of an earlier build, or none if its code is no longer stored."""
+    """Return the version constraints of an earlier build, or none if its files cannot be read any more."""
     if not build.content_hash:  # a prebuilt image
         return []
     try:
@@ -330,7 +341,7 @@ def _constraints_of_build(
         with archives.open_source(context, settings.source_limits) as unpacked:
             code = build_context.source_files(unpacked, build.handler)
             return version_constraints(code, detected.language, detected.entry)
-    except SourceNotFound:
+    except (SourceNotFound, InvalidEvent):
         return []
 
 

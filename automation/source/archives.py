@@ -4,7 +4,6 @@ Archives are untrusted. An archive is copied to a temporary file, where its memb
 before any of them is read. The unpacked size is limited, and no member is extracted to a path.
 """
 
-import bisect
 import contextlib
 import gzip
 import posixpath
@@ -23,7 +22,13 @@ from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.source import languages, project_roots
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.ignored_files import without_ignored, without_installed
-from automation.source.limits import SourceLimits, invalid_source_error, list_paths, path_problems
+from automation.source.limits import (
+    MAX_PATH_BYTES,
+    SourceLimits,
+    invalid_source_error,
+    list_paths,
+    path_problems,
+)
 
 SUFFIXES: Final = (".zip", ".tar", ".tar.gz", ".tgz")
 
@@ -203,14 +208,13 @@ def _copy_linked_folders(
     code: Code, entries: Mapping[str, _Entry], top_folder: str, limits: SourceLimits
 ) -> Code:
     """Replace each link to a folder with that folder's files. Links to folders among those stay links."""
-    paths, sources = sorted(code), dict[str, str]()
+    sources = dict[str, str]()
     for path, member in code.members.items():
         link, copies = entries[member.place].link, {}
         if link and link.startswith(top_folder):
             _raise_problems(path_problems(path))  # Each copy repeats the link's name.
             folder = link.removeprefix(top_folder)
-            start, end = (bisect.bisect_left(paths, folder + character) for character in "/0")  # 0 follows /.
-            copies = {path + each.removeprefix(folder): each for each in paths[start:end]}
+            copies = {path + each.removeprefix(folder): each for each in code.list_under(folder)}
         _raise_problems([problem for copy in copies for problem in path_problems(copy)])
         sources |= copies or {path: path}
         if len(sources) > len(code) + limits.files:
@@ -335,6 +339,10 @@ def _archive_code(
     code = _copy_linked_folders(code, entries, top_folder, limits)
     _raise_problems(_list_problems(code.members, entries))
     limits.validate(code.sizes)
+    # Detection visits each folder of a path. The exact limit applies later, without the wrapping folders.
+    _raise_problems(
+        [problem for path in code if path[2 * MAX_PATH_BYTES :] for problem in path_problems(path)]
+    )
     if all(member.executable for member in code.members.values()):
         # Windows has no modes, and its archives mark every file as executable.
         non_executable = {path: replace(member, executable=False) for path, member in code.members.items()}
@@ -362,9 +370,7 @@ def _top_folder(paths: Iterable[str]) -> str:
 
 def _strip_dot_prefix(name: str) -> str:
     """Return a member's path without the `./` prefix that tar adds."""
-    while name.startswith("./"):
-        name = name[2:]
-    return name
+    return re.sub(r"\A(?:\./)++", "", name)
 
 
 def _raise_problems(problems: Sequence[str]) -> None:

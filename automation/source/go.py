@@ -10,11 +10,10 @@ import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source import go_programs, language_versions
-from automation.source.code import Code
+from automation.source.code import Code, as_code
 from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.go_compilation import (
     BUILD_FOLDER,
@@ -36,6 +35,7 @@ from automation.source.go_packages import Packages
 from automation.source.handler_files import GO_NAMES, GO_STRINGS_AND_COMMENTS
 from automation.source.language_versions import with_version
 from automation.source.languages import GO
+from automation.source.limits import parent_folders
 from automation.source.manifest_files import InvalidManifest, read_text, resolve_reference
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
@@ -94,7 +94,8 @@ _UTF8_BOM: Final = b"\xef\xbb\xbf"
 
 _HANDLER: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_./-]{0,254}", re.ASCII)
 _FOLDER: Final = re.compile(r"\.{0,2}/|\.{1,2}$|[A-Za-z]:/")
-_VERSION: Final = re.compile(r"(?:go)?(\d+\.\d+)")
+_VERSION: Final = re.compile(r"(?:go)?(\d{1,9}\.\d{1,9})")
+_DECLARATION: Final = re.compile(r"^(?:func|var)[ \t]+(\w+)", re.MULTILINE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -176,7 +177,7 @@ def dependencies(code: Mapping[str, bytes], location: HandlerLocation = _TOP_PAC
     if install and not folders and not any(path.endswith(".sum") for path in manifests):
         raise InvalidManifest("go.mod requires modules but there is no go.sum; run `go mod tidy` and add it")
     # Modules are downloaded after copying only the manifests, unless these may not be sufficient.
-    manifests_suffice = all(f"{folder}/go.mod" in manifests or folder == "." for folder in folders)
+    manifests_suffice = {f"{folder}/go.mod" for folder in folders if folder != "."} <= {*manifests}
     local = (
         not manifests_suffice
         or bool(_normalized_manifests(code))
@@ -193,11 +194,11 @@ def _third_party_packages(code: Code, location: HandlerLocation, folders: Iterab
     paths = _manifests(code) if location.workspace else [location.path_of("go.mod")]
     lines = [words for path in paths if path.endswith(".mod") for words in read_directives(code, path)]
     imports = Packages(code).list_external_imports(folders)
-    modules = tuple(f"{words[1]}/" for words in lines if words[0] == "require" and len(words) > 2)
+    modules = {words[1] for words in lines if words[0] == "require" and len(words) > 2}
     return sorted(
         package
         for package in imports
-        if f"{package}/".startswith(modules) and PACKAGE_PATH.fullmatch(package)
+        if PACKAGE_PATH.fullmatch(package) and parent_folders([f"{package}/"]) & modules
     )
 
 
@@ -209,30 +210,31 @@ def program(code: Mapping[str, bytes], entry: str, handler_name: str = "") -> Go
         for path in code
         if path.endswith(".go") and posixpath.dirname(path) == folder and not path.endswith("_test.go")
     )
-    texts = {path: read_text(code, path) for path in package_files}
-    sources = {
-        path: GO_STRINGS_AND_COMMENTS.sub("", text)
-        for path, text in texts.items()
-        if path == entry or is_built(text)
-    }
-    imports = {path: imports_of(texts[path]) for path in sources}
-    _reject_durable_sdk(imports)
-    package = PACKAGE_CLAUSE.search(sources[entry])
+    name = handler_name.rpartition(".")[2]
+    candidates = (name, name[0].upper() + name[1:]) if name else GO_NAMES
+    wanted = {"main", *candidates}
+    declared, package = set[str](), None
+    for path, content in as_code(code).scan(package_files):
+        text = read_text({path: content}, path)
+        if path == entry or is_built(text):
+            _reject_durable_sdk({path: imports_of(text)})
+            source = GO_STRINGS_AND_COMMENTS.sub("", text)
+            declared.update(wanted.intersection(match[1] for match in _DECLARATION.finditer(source)))
+            package = PACKAGE_CLAUSE.search(source) if path == entry else package
     if package is None:
         raise InvalidManifest(f"{entry} has no package clause; start it with `package handler`")
     in_code = package[1] == "main"
-    location, name = locate_handler(code, entry), handler_name.rpartition(".")[2]
-    if in_code and _declares(sources.values(), "main"):
+    if in_code and "main" in declared:
         raise InvalidManifest(
             f"func main conflicts with the runtime wrapper's main function, and {entry} does not seem to "
             "start a server; remove it and keep `func Handler`, or for a web server add a Procfile with the "
             "line `web: go run .`"
         )
-    handler = _find_handler(sources.values(), entry, name, exported=not in_code)
+    handler = _find_handler(declared, entry, candidates, exported=not in_code)
     return GoProgram(
         handler=handler,
         in_code=in_code,
-        main=_generate_main(code, location, handler, in_code),
+        main=_generate_main(code, locate_handler(code, entry), handler, in_code),
     )
 
 
@@ -245,12 +247,11 @@ def _reject_durable_sdk(imports: Mapping[str, Iterable[str]]) -> None:
             )
 
 
-def _find_handler(sources: Iterable[str], entry: str, handler_name: str, *, exported: bool) -> str:
+def _find_handler(declared: set[str], entry: str, candidates: Sequence[str], *, exported: bool) -> str:
     """Return the handler function. A configured name may start with a lowercase letter."""
-    candidates = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
     names = [name for name in candidates if not exported or name[0].isupper()]
     for name in names:
-        if _declares(sources, name):
+        if name in declared:
             return name
     raise InvalidManifest(
         f"{entry} defines none of the functions {', '.join(dict.fromkeys(names))}; add `func "
@@ -259,17 +260,10 @@ def _find_handler(sources: Iterable[str], entry: str, handler_name: str, *, expo
     )
 
 
-def _declares(sources: Iterable[str], name: str) -> bool:
-    """Return whether the package declares a function or variable with this name."""
-    declared = re.compile(rf"^(?:func|var)[ \t]+{re.escape(name)}\b", re.MULTILINE)
-    return any(declared.search(text) for text in sources)
-
-
 def _reject_reserved_names(code: Mapping[str, bytes], reserved: set[str]) -> None:
-    for path in code:
-        if conflicts := reserved & {path, *map(str, PurePosixPath(path).parents)}:
-            name = posixpath.basename(conflicts.pop())
-            raise InvalidManifest(f"the name {name} is reserved for the runtime wrapper; rename the file")
+    if conflicts := reserved & {*code, *parent_folders(code)}:
+        name = posixpath.basename(min(conflicts))
+        raise InvalidManifest(f"the name {name} is reserved for the runtime wrapper; rename the file")
 
 
 def _generate_main(code: Mapping[str, bytes], location: HandlerLocation, handler: str, in_code: bool) -> str:

@@ -4,10 +4,9 @@ import posixpath
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import PurePosixPath
-from typing import Final
+from typing import Final, NamedTuple
 
-from automation.source.manifest_files import InvalidManifest, read_text
+from automation.source.manifest_files import InvalidManifest, decode_text, parse_once
 
 GO_MODULE: Final = "knative-lambda/wrapper"
 """Module path of the Go wrapper. A function's module cannot use it."""
@@ -39,26 +38,26 @@ class HandlerLocation:
 
 def locate_handler(code: Mapping[str, bytes], entry: str) -> HandlerLocation:
     """Return a file's location in the module of the nearest go.mod. Raises InvalidManifest."""
-    folders = [str(folder) for folder in PurePosixPath(entry).parents]
-    module = next((folder for folder in folders if posixpath.normpath(f"{folder}/go.mod") in code), ".")
-    workspace_folder = next(
-        (folder for folder in folders if posixpath.normpath(f"{folder}/go.work") in code), ""
+    module, workspace = _find_folder(code, entry, "go.mod") or ".", _find_folder(code, entry, "go.work")
+    is_in_workspace = (
+        bool(workspace)
+        and posixpath.relpath(module, workspace) in _read(code, f"{workspace}/go.work").used_folders
     )
-    used_folders = (
-        [words[1] for words in read_directives(code, f"{workspace_folder}/go.work") if words[0] == "use"]
-        if workspace_folder
-        else []
-    )
-    is_in_workspace = module in {posixpath.normpath(f"{workspace_folder}/{path}") for path in used_folders}
-    package = posixpath.relpath(folders[0], module)
-    return HandlerLocation(
-        module=module, package=package, workspace=workspace_folder if is_in_workspace else ""
-    )
+    package = posixpath.relpath(posixpath.dirname(entry) or ".", module)
+    return HandlerLocation(module=module, package=package, workspace=workspace if is_in_workspace else "")
+
+
+def _find_folder(code: Mapping[str, bytes], path: str, name: str) -> str:
+    """Return the nearest folder above a path that has a file, "." for the top folder, or ""."""
+    while path := path.rpartition("/")[0]:
+        if f"{path}/{name}" in code:
+            return path
+    return "." if name in code else ""
 
 
 def module_path(code: Mapping[str, bytes], path: str = "go.mod") -> str:
     """Return the module path that a go.mod declares. Raises InvalidManifest."""
-    declarations = [words[1:] for words in read_directives(code, path) if words[0] == "module"]
+    declarations = _read(code, path).modules
     if len(declarations) != 1 or len(declarations[0]) != 1 or not PACKAGE_PATH.fullmatch(declarations[0][0]):
         raise InvalidManifest(
             f"{path} does not declare a valid module path (letters, digits and ._~/-); start it with "
@@ -73,17 +72,35 @@ def module_path(code: Mapping[str, bytes], path: str = "go.mod") -> str:
 
 def read_directives(code: Mapping[str, bytes], path: str) -> list[list[str]]:
     """Return the lines of a go.mod or go.work as words, each with its verb. Raises InvalidManifest."""
+    return _read(code, path).directives
+
+
+class _Manifest(NamedTuple):
+    """A go.mod or go.work, with what is looked up for each package."""
+
+    directives: list[list[str]]
+    modules: list[list[str]]
+    used_folders: set[str]
+
+
+def _read(code: Mapping[str, bytes], path: str) -> _Manifest:
+    return parse_once(code, posixpath.normpath(path), _parse_manifest)
+
+
+def _parse_manifest(content: bytes) -> _Manifest:
     directives: list[list[str]] = []
     block: list[str] = []
-    for line in read_text(code, posixpath.normpath(path)).replace("\\", "/").splitlines():
+    for line in decode_text(content).replace("\\", "/").splitlines():
         words = [word.strip('"`') for word in _WORD.findall(line) if not word.startswith("//")]
         if words[-1:] == ["("]:
-            block = words[:-1]
+            block = words[:-1][:1]
         elif words == [")"]:
             block = []
         elif words:
             directives.append([*block, *words])
-    return directives
+    modules = [words[1:] for words in directives if words[0] == "module"]
+    used_folders = {posixpath.normpath(words[-1]) for words in directives if words[0] == "use"}
+    return _Manifest(directives, modules, used_folders)
 
 
 def imports_of(text: str) -> set[str]:

@@ -22,7 +22,7 @@ _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
 
 
 def has_go_event_handler(code: Code, entry: str) -> bool:
-    """Return whether the package of a Go file has a handler for events."""
+    """Return whether the package of a Go file, or in a folder such as `lib/`, has a handler for events."""
     return not go_application(code, entry) and any(
         handler_files.defines(code, path, DEFAULT_HANDLER) for path in go_package_files(code, entry)
     )
@@ -35,16 +35,12 @@ def go_package_files(code: Code, entry: str) -> list[str]:
 
 def go_application(code: Code, entry: str, handler_name: str = "") -> str:
     """Return the name of the web application in the package of a Go file, or "" if it has none."""
-    text = "\n".join(code.text(path) for path in go_package_files(code, entry))
     names = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
-    name = next(
-        (
-            candidate
-            for candidate in names
-            if re.search(rf"(?m)^(?:func|var)[ \t]+{re.escape(candidate)}\b", text)
-        ),
-        "",
-    )
-    return (
-        name if name and re.search(_GO_APP.format(re.escape(name)), text, re.MULTILINE | re.VERBOSE) else ""
-    )
+    declaration = re.compile(rf"\n(?:func|var)[ \t]+({'|'.join(map(re.escape, names))})\b")
+    is_application: dict[str, bool] = {}
+    for text in map(code.text, go_package_files(code, entry)):
+        for name in set(declaration.findall(f"\n{text}")):
+            match = re.search(_GO_APP.format(re.escape(name)), text, re.MULTILINE | re.VERBOSE)
+            is_application[name] = is_application.get(name) or match is not None
+    name = next(filter(is_application.__contains__, names), "")
+    return name if is_application.get(name) else ""

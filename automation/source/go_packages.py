@@ -15,6 +15,7 @@ from typing import Final
 from automation.source.code import Code
 from automation.source.go_files import PACKAGE_CLAUSE, imports_of, is_built, locate_handler, module_path
 from automation.source.handler_files import GO_STRINGS_AND_COMMENTS
+from automation.source.manifest_files import InvalidManifest
 
 _IGNORED: Final = re.compile(
     r"(?:^|/)(?:[._]|(?:vendor|testdata|node_modules)/)|_(?:test|windows|darwin)\.go$"
@@ -42,6 +43,8 @@ _PLATFORM_SUFFIX: Final = re.compile(
     r"_(?:aix|android|dragonfly|\w+bsd|illumos|ios|js|plan9|solaris|wasip1|zos"
     r"|386|amd64|arm\w*|loong64|mips\w*|ppc64\w*|riscv64|s390x|wasm)\.go$"
 )
+_MAX_STEPS: Final = 1_000_000
+"""Limit on the files and imports that are visited. Each program visits all packages that it uses."""
 _MAJOR_VERSION: Final = re.compile(r"/v\d+$")
 
 
@@ -89,6 +92,7 @@ class Packages:
         self._code = code
         self._paths: dict[str, list[str]] = defaultdict(list)
         self._files: dict[str, list[_File]] = {}
+        self._steps = 0
         for path in sorted(code):
             if path.endswith(".go") and not _IGNORED.search(path):
                 self._paths[posixpath.dirname(path) or "."].append(path)
@@ -139,13 +143,17 @@ class Packages:
 
     @functools.cached_property
     def _folders_by_import_path(self) -> dict[str, str]:
+        @functools.cache
+        def read_module(path: str) -> str:
+            match = re.search(r'(?m)^\ufeff?module\s++"?([^\s"]{1,255})', self._code.text(path))
+            return match[1] if match else "parser"
+
         folders = {}
         for folder, paths in self._paths.items():
             location = locate_handler(self._code, paths[0])
-            lines = re.search(
-                r'(?m)^\ufeff?module\s+"?([^\s"]+)', self._code.text(location.path_of("go.mod"))
+            folders[posixpath.normpath(f"{read_module(location.path_of('go.mod'))}/{location.package}")] = (
+                folder
             )
-            folders[posixpath.normpath(f"{lines[1] if lines else 'parser'}/{location.package}")] = folder
         return folders
 
     def _reachable_files(self, folder: str) -> list[_File]:
@@ -154,18 +162,26 @@ class Packages:
             self._read(sorted(pending))
             reached |= pending
             imports = {name for each in pending for file in self._files[each] for name in file.imports}
+            self._steps += sum(1 + len(file.imports) for each in pending for file in self._files[each])
+            if self._steps > _MAX_STEPS:
+                raise InvalidManifest(
+                    "the Go programs have too many imports to search for a server; set spec.runtime.handler "
+                    "to the program, such as `cmd/shop/main.main`, or upload only the packages that it uses"
+                )
             known = self._folders_by_import_path
-            pending = {known[name] for name in imports & known.keys()} - reached
+            pending = {known[name] for name in imports if name in known} - reached
         return [file for each in sorted(reached) for file in self._files[each]]
 
     def _read(self, folders: list[str]) -> None:
         """Read packages in one stream. A large project would not fit in the cache of `Code`."""
         unread = [folder for folder in folders if folder not in self._files]
+        if not unread:
+            return
         self._files |= {folder: [] for folder in unread}
-        paths = sorted(path for folder in unread for path in self._paths.get(folder, ()))
-        contents = self._code.subset(dict(zip(paths, paths, strict=True))).stream() if paths else iter(())
-        for path, chunks in zip(paths, contents, strict=True):
-            text = b"".join(chunks).decode("utf-8-sig", "replace")
+        for path, content in self._code.scan(
+            path for folder in unread for path in self._paths.get(folder, ())
+        ):
+            text = content.decode("utf-8-sig", "replace")
             if is_built(text):
                 self._files[posixpath.dirname(path) or "."].append(_scan(path, text))
 

@@ -182,8 +182,9 @@ def _read_command(code: Code, packages: Packages, folder: str) -> _Command | Non
         return f"{match['prefix']}{program.name}" if program else match[0]
 
     runnable = _SIMPLE_COMMAND.sub(resolve, written)
-    for word in re.findall(r"[\w./-]+", written):  # a script finds the programs in bin/
-        if _is_script(code, path := posixpath.normpath(posixpath.join(folder, word))):
+    paths = (posixpath.normpath(posixpath.join(folder, word)) for word in re.findall(r"[\w./-]+", written))
+    for path in dict.fromkeys(paths):
+        if _is_script(code, path):  # It finds the programs in bin/.
             names = set(re.findall(r"[\w.-]+", code.text(path)))
             used.extend(program for program in programs if program.name in names)
     if used:

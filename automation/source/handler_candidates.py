@@ -220,12 +220,13 @@ class _Reader:
         self._preferred = preferred
         self._code, self._python = code, python_applications.Project(Modules(code))
         self._list_imports = functools.cache(self._read_imports)
+        self._has_go_handler = functools.cache(functools.partial(go_handlers.has_go_event_handler, code))
 
     def inspect(self, path: str, *, is_expected: bool) -> Candidate | None:
         """Return a file as a candidate. Only an expected file gets the benefit of the doubt."""
         if path.endswith(".go"):  # The build chooses among the functions of the whole package.
             is_defined = is_expected or handler_files.defines(self._code, path, DEFAULT_HANDLER)
-            is_handler = is_defined and go_handlers.has_go_event_handler(self._code, path)
+            is_handler = is_defined and self._has_go_handler(path[: path.rfind("/") + 1])
             return Candidate(entry=path, function="Handler", rank=Rank.HANDLER) if is_handler else None
         if not (is_expected or _MAY_HAVE_HANDLER.search(self._code.text(path))):
             return None

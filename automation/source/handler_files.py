@@ -20,14 +20,14 @@ arguments that no wrapper passes, is rejected before the build, unless the proje
 """
 
 import re
-import tomllib
 from collections.abc import Callable, Collection, Mapping
 from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.entry_points import MAIN
-from automation.source.manifest_files import InvalidManifest, read_package_json, read_text
+from automation.source.limits import MAX_PATH_BYTES
+from automation.source.manifest_files import InvalidManifest, read_package_json, read_toml
 from automation.source.nodejs_syntax import Outline, read_outline
 
 TYPESCRIPT: Final = (".ts", ".mts", ".cts")
@@ -84,22 +84,19 @@ def is_support_file(path: str) -> bool:
     return _SUPPORT_FILE.fullmatch(PurePosixPath(path).name) is not None
 
 
-def sources(paths: Collection[str], folder: str, suffixes: tuple[str, ...]) -> list[str]:
+def sources(code: Code, folder: str, suffixes: tuple[str, ...]) -> list[str]:
     """Return the source files directly in a folder, such as `lib/`. "" is the top folder."""
     return [
         path
-        for path in sorted(paths)
-        if path.endswith(suffixes)
-        and path.startswith(folder)
-        and "/" not in path[len(folder) :]
-        and not path.endswith(_NON_SOURCE_SUFFIXES)
+        for path in code.paths_by_folder.get(folder, ())
+        if path.endswith(suffixes) and not path.endswith(_NON_SOURCE_SUFFIXES)
     ]
 
 
 def package_main(code: Mapping[str, bytes]) -> str:
     """Return the path of `main` in package.json, or "" if there is none."""
     entry = read_package_json(code).get("main")
-    return str(PurePosixPath(entry)) if isinstance(entry, str) and entry else ""
+    return str(PurePosixPath(entry)) if isinstance(entry, str) and 0 < len(entry) <= MAX_PATH_BYTES else ""
 
 
 def resolve_script(paths: Collection[str], name: str) -> str:
@@ -246,9 +243,9 @@ def wrapper_handler_name(paths: Collection[str], entry: str, handler_name: str =
 def _project_name(code: Code) -> str:
     """Return the package name in pyproject.toml, or "" if there is none."""
     try:
-        project = tomllib.loads(read_text(code, "pyproject.toml"))
+        project = read_toml(code, "pyproject.toml")
         name = project.get("project", {}).get("name") or project["tool"]["poetry"]["name"]
-    except (InvalidManifest, tomllib.TOMLDecodeError, KeyError, AttributeError, TypeError):
+    except (InvalidManifest, KeyError, AttributeError, TypeError):
         return ""
     return re.sub(r"[-_.]+", "_", name).lower() if isinstance(name, str) else ""
 

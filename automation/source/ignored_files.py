@@ -77,8 +77,8 @@ def without_installed(code: Code) -> Code:
 
     Other folders of packages stay, because the build does not install them. Raises the errors of reading.
     """
-    installed = tuple(_installed_folders(code))
-    return code.subset({path: path for path in code if not path.startswith(installed)}) if installed else code
+    installed = {path for folder in _installed_folders(code) for path in code.list_under(folder[:-1])}
+    return code.subset({path: path for path in code if path not in installed}) if installed else code
 
 
 def _installed_folders(code: Code) -> Iterator[str]:

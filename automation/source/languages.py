@@ -22,10 +22,10 @@ from automation.source import (
     protocols,
     typescript,
 )
-from automation.source.code import Code, in_memory
+from automation.source.code import CHUNK_BYTES, Code, in_memory
 from automation.source.entry_points import MAIN, WEB_HINT, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
-from automation.source.limits import list_paths
+from automation.source.limits import MAX_TEXT_BYTES, list_paths
 from automation.source.start_commands import apply_command, web_command
 from automation.source.web_detection import Detector
 from components.manifests.function import OWN_SERVER, WEB
@@ -501,11 +501,13 @@ def _conventional_entry(
 
 def _only_file_defining(code: Code, language: Language, folder: str, function: str) -> str:
     """Return the only file in a folder that defines this function. Tests and tool files rank last."""
-    matches = [
-        path
-        for path in handler_files.sources(code, folder, _suffixes(language))
-        if handler_files.defines(code, path, function)
-    ]
+    paths = handler_files.sources(code, folder, _suffixes(language))
+    if (
+        language is NODEJS
+        and sum(min(code.members[path].size, CHUNK_BYTES) for path in paths) > MAX_TEXT_BYTES
+    ):
+        return ""  # Each script would be parsed, which is far slower than a search.
+    matches = [path for path in paths if handler_files.defines(code, path, function)]
     matches = [path for path in matches if not handler_files.is_support_file(path)] or matches
     return matches[0] if len(matches) == 1 else ""
 

@@ -18,7 +18,7 @@ from components.manifests.function import WEB
 
 _ATTRIBUTES: Final = "envelope|id|source|type|subject|time|data"
 _ENVELOPE_PREFILTER: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
-_UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|object)\b[^,)=]*)?"
+_UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|object)\b[^,()=]*+)?"
 _WITHOUT_DEFAULT: Final = r"(?![ \t]*or\b)"
 """Every event has a source, so code that supplies a default for it reads a field of the data."""
 

@@ -9,8 +9,11 @@ from automation.errors import InvalidEvent
 from components.manifests.function_defaults import SOURCE_FILE_BYTES, SOURCE_TOTAL_BYTES
 
 MAX_TEXT_BYTES: Final = 16 * 1024 * 1024
-"""Total size limit for the files that are read in full: manifests and handler sources."""
-_MAX_PATH_BYTES: Final = 1024
+"""Total size limit for the files that configure the build, including lock files."""
+MAX_MANIFEST_BYTES: Final = 1024 * 1024
+MAX_PARSED_BYTES: Final = 4 * MAX_MANIFEST_BYTES
+"""Size limits for one manifest and for all. Parsing can take 30 times the size in memory."""
+MAX_PATH_BYTES: Final = 1024
 """Maximum path length, as for S3 keys. It applies to archives too, so any upload method works."""
 
 _MAX_NAME_BYTES: Final = 255
@@ -126,7 +129,7 @@ def path_problems(path: str) -> list[str]:
             f"directory, "
             "without '..' or control characters"
         ]
-    limits = {"path": (path, _MAX_PATH_BYTES), "name": (max(path.split("/"), key=_size), _MAX_NAME_BYTES)}
+    limits = {"path": (path, MAX_PATH_BYTES), "name": (max(path.split("/"), key=_size), _MAX_NAME_BYTES)}
     return [
         f"{display_path(path)} has a {kind} of {_size(text)} bytes; the limit is {max_bytes}: shorten it"
         for kind, (text, max_bytes) in limits.items()

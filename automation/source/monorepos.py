@@ -12,6 +12,7 @@ The module has no side effects.
 """
 
 import contextlib
+import functools
 import posixpath
 import re
 from collections.abc import Collection, Iterator, Mapping
@@ -23,7 +24,8 @@ from automation.source import python_dependencies
 from automation.source.code import Code
 from automation.source.handler_files import SCRIPTS, is_support_file
 from automation.source.languages import NODEJS, PYTHON, Language, UnknownLanguage, detect
-from automation.source.manifest_files import InvalidManifest, read_json, resolve_reference
+from automation.source.limits import parent_folders
+from automation.source.manifest_files import InvalidManifest, read_json, read_toml, resolve_reference
 from automation.source.typescript import TYPE_IMPORT
 
 FOLDER_FILE: Final = ".funcfolder"
@@ -39,6 +41,9 @@ _CONDITIONS: Final = frozenset(("optional", "markers", "marker", "python", "plat
 """Keys of packages that are not always installed."""
 _DEPENDENCY: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
 """A path in package.json."""
+_IMPORTED: Final = re.compile(
+    r"""\b(?:require\s*\(|import\s*\(|from|import)\s*['"]((?:@[^'"/\s]++/)?[^'"/\s]++)['"/]"""
+)
 _MEMBER_FILE: Final = re.compile(
     r"(?:(?!node_modules/|examples?/|tests?/|docs?/|\.)[^/]+/){1,2}"
     r"(?:package\.json|pyproject\.toml|requirements\.txt|(?:manage|app|main)\.py)"
@@ -87,9 +92,7 @@ def files_under(code: Code, folder: str) -> Code:
     """Return a folder's files with paths relative to it, or all files if `folder` is empty."""
     if not folder:
         return code
-    return code.subset(
-        {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
-    )
+    return code.subset({path.removeprefix(f"{folder}/"): path for path in code.list_under(folder)})
 
 
 def find_project_root(repository: Collection[str], folder: str, *manifests: str) -> str | None:
@@ -142,9 +145,10 @@ def check_local_packages(
         references = python_local_paths(code)
     elif language.name == NODEJS.name:
         references = _nodejs_local_paths(code, is_member=bool(folder) and NODEJS.manifest in repository)
+    uploaded = {*repository, *parent_folders(repository)}
     for name, path in references:
         target = posixpath.normpath(posixpath.join(folder, path))
-        if not any(file.startswith(f"{target}/") or file == target for file in repository):
+        if target not in uploaded:
             resolve_reference(name, path)
 
 
@@ -166,7 +170,8 @@ def workspace_packages(code: Mapping[str, bytes]) -> list[str]:
 
 
 def _uv_settings(code: Mapping[str, bytes]) -> dict[str, Any]:
-    settings = python_dependencies.read_toml(code, python_dependencies.PROJECT).get("tool", {}).get("uv", {})
+    tools = read_toml(code, python_dependencies.PROJECT).get("tool")
+    settings = tools.get("uv") if isinstance(tools, dict) else None
     return settings if isinstance(settings, dict) else {}
 
 
@@ -180,7 +185,7 @@ def python_local_paths(code: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
         )
         yield from ((python_dependencies.REQUIREMENTS, match[1]) for match in matches if match)
     for name in {python_dependencies.PROJECT, "Pipfile"} & {*files}:
-        for source in python_dependencies.package_sources(python_dependencies.read_toml(code, name)):
+        for source in python_dependencies.package_sources(read_toml(code, name)):
             path = source.get("path")
             if isinstance(path, str) and not path.startswith("/") and not source.keys() & _CONDITIONS:
                 yield name, path
@@ -193,6 +198,7 @@ def _nodejs_local_paths(code: Code, *, is_member: bool) -> Iterator[tuple[str, s
     if not isinstance(dependencies, dict):
         return
     has_workspace_root = package.get("workspaces") or "pnpm-workspace.yaml" in code or is_member
+    imported = functools.cache(lambda: _list_imported_packages(code))
     for name, spec in dependencies.items():
         if str(spec).startswith("workspace:") and not has_workspace_root:
             raise InvalidManifest(
@@ -201,21 +207,18 @@ def _nodejs_local_paths(code: Code, *, is_member: bool) -> Iterator[tuple[str, s
                 "apps/orders/index.handler"
             )
         path = _DEPENDENCY.fullmatch(str(spec))
-        if path and _is_imported(code, name):
+        if path and name in imported():
             yield NODEJS.manifest, path[1]
 
 
-def _is_imported(code: Code, package: str) -> bool:
-    """Return whether the project's sources import a package. False if they are too large to search."""
+def _list_imported_packages(code: Code) -> set[str]:
+    """Return the packages that the project's sources import. Empty if they are too large to search."""
     sources = [
         path
         for path in code
         if path.endswith(SCRIPTS) and not is_support_file(path) and "node_modules" not in path.split("/")
     ]
     if sum(code.members[path].size for path in sources) > _MAX_SEARCH_BYTES:
-        return False
-    name = re.escape(package)
-    imported = re.compile(rf"""\b(?:require\s*\(|import\s*\(|from|import)\s*['"]{name}['"/]""")
-    return any(
-        imported.search(TYPE_IMPORT.sub("", code[path].decode("utf-8", "replace"))) for path in sources
-    )
+        return set()
+    texts = (content.decode("utf-8", "replace") for _, content in code.scan(sources))
+    return {name for text in texts for name in _IMPORTED.findall(TYPE_IMPORT.sub("", text))}

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from automation.source.code import Code
+from automation.source.code import Code, as_code
 from automation.source.handler_files import (
     DEFAULT_HANDLER,
     SCRIPTS,
@@ -93,7 +93,8 @@ def imports_build_output(code: Mapping[str, bytes], entry: str) -> bool:
     """
     if entry.endswith(TYPESCRIPT) or not has_build(code):
         return False
-    text, folder = code[entry].decode("utf-8", "replace"), posixpath.dirname(entry)
+    ((_, content),) = as_code(code).scan([entry])
+    text, folder = content.decode("utf-8", "replace"), posixpath.dirname(entry)
     names = (match[3] for match in IMPORT.finditer(text) if match[3].startswith("."))
     paths = {posixpath.normpath(posixpath.join(folder, name)) for name in names}
     top_level = {"..", *(path.partition("/")[0] for path in code)}
@@ -144,7 +145,8 @@ def lacks_compiler(code: Mapping[str, bytes], *, locked: bool) -> bool:
 
 def is_build_tool(code: Mapping[str, bytes], path: str) -> bool:
     """Return whether the build script runs this file, as in `node build.js`."""
-    return re.search(rf"\bnode\b[^&|;]*[ /]{re.escape(path)}(?![\w.])", _build_script(code)) is not None
+    argument = re.compile(rf"[ /]{re.escape(path)}(?![\w.])")
+    return any(map(argument.search, re.findall(r"\bnode\b[^&|;]*", _build_script(code))))
 
 
 def build_script_name(code: Mapping[str, bytes]) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+from automation.source.limits import parent_folders
 from automation.source.manifest_files import InvalidManifest, read_json
 
 LOCKS: Final = {
@@ -53,7 +54,8 @@ _GIT: Final = re.compile(
     r"|https?://(?:github\.com|gitlab\.com|bitbucket\.org)/[^/]+/[^/#]+(?:#.*)?|[\w-][\w.-]*/[\w.-]+(?:#.*)?"
 )
 _HOSTED_GIT_SPEC: Final = re.compile(
-    r"(?:(?:github|gitlab|bitbucket):|[\w-][\w.-]*/|.*[/@](?:github\.com|gitlab\.com|bitbucket\.org)[/:]).*"
+    r"(?:(?:github|gitlab|bitbucket):|[\w-][\w.-]*/|.*[/@](?:github\.com|gitlab\.com|bitbucket\.org)[/:]).*",
+    re.DOTALL,
 )
 """Commits on these hosts are downloaded as archives, without git."""
 
@@ -63,11 +65,12 @@ _PLAIN_SETTING: Final = re.compile(
 )
 """Lines of .npmrc that name no file."""
 _PLAIN_YARN_SETTING: Final = re.compile(
-    r"\s*(?:#.*|(?:nodeLinker|npmRegistryServer|compressionLevel|enable\w+|nmMode): *[^{\[]+)?"
+    r"\s*(?:#.*|(?:nodeLinker|npmRegistryServer|compressionLevel|enable\w+|nmMode):[^{\[]+)?"
 )
 """Lines of .yarnrc.yml that name no file."""
 _SECRET: Final = re.compile(
-    r"^[^#;\n]*(?:_authToken|_auth|_password|npmAuthToken|npmAuthIdent)[\"']?\s*[=: ]\s*[\"']?(?!\$)[^\s\"']",
+    r"^[^#;\n]*(?:_authToken|_auth|_password|npmAuthToken|npmAuthIdent)[\"']?"
+    r"(?:\s*+[=:]|[^\S ]*+ )\s*+[\"']?(?!\$)[^\s\"']",
     re.MULTILINE,
 )
 
@@ -153,9 +156,7 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
             re.IGNORECASE,
         ),
         strict="engine-strict" in _decode_config_file(code, ".npmrc"),
-        foreign=tuple(
-            sorted(folder for folder in folders if any(path.startswith(f"{folder}/") for path in code))
-        ),
+        foreign=tuple(sorted(folders & parent_folders(code))),
         folders=tuple(sorted(folders)),
         development=development,
         unprepared=dict(_manifests_without_prepare(code, [*members, "package.json"])),

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from automation.source.code import Code
+from automation.source.limits import invalid_source_error
 
 PROCFILE: Final = "Procfile"
 _PROCESS: Final = re.compile(r"([\w-]{1,63})[ \t]*:[ \t]*(\S.*)", re.ASCII)
@@ -14,6 +15,7 @@ _PROCESS: Final = re.compile(r"([\w-]{1,63})[ \t]*:[ \t]*(\S.*)", re.ASCII)
 _REMEDIES: Final = {"release": "run it yourself, or add it to the web command"}
 _DEFAULT_REMEDY: Final = "deploy it as a function that events or a schedule invoke"
 _MAX_NOTES: Final = 10
+_MAX_BYTES: Final = 16 * 1024
 
 
 class Line(NamedTuple):
@@ -29,6 +31,10 @@ def parse(code: Code, folder: str = "") -> Iterator[Line]:
     """Yield the lines of a folder's Procfile, if it has one."""
     path = posixpath.join(folder, PROCFILE)
     content = code.head(path) if path in code else b""
+    if len(content) > _MAX_BYTES:
+        raise invalid_source_error(
+            [f"{path} exceeds the limit of {_MAX_BYTES} bytes; move commands to a script"]
+        )
     # Windows PowerShell writes UTF-16.
     text = content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig", "replace")
     for number, written in enumerate(re.split(r"\r\n?|\n", text), 1):

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from automation.source import go
 from automation.source.code import Code
 from automation.source.dockerfile_parts import IMAGE, Toolchain, require_match
-from automation.source.manifest_files import InvalidManifest, read_text
+from automation.source.manifest_files import InvalidManifest, decode_text, parse_once, read_text
 from automation.source.protocols import PROXY_PATH, Proxy
 
 FOLDER: Final = ".kn-lambda-proxy/"
@@ -92,7 +92,7 @@ def _parse_command(text: str) -> tuple[str, ...]:
 
 
 def _read_lines(code: Code) -> list[str]:
-    return re.split(r"\r?\n", read_text(code, "Dockerfile").rstrip())
+    return re.split(r"\r?\n", parse_once(code, "Dockerfile", decode_text).rstrip())
 
 
 def _parse_last_stage(lines: list[str]) -> list[_Instruction]:

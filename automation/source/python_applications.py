@@ -1,6 +1,7 @@
 """Finds WSGI and ASGI applications, their factories, and event handlers in Python modules."""
 
 import ast
+import functools
 import posixpath
 import re
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from automation.source.entry_points import (
     CONTEXT_PARAMETERS,
     EVENT_PARAMETERS,
     STEMS,
+    AmbiguousEntryPoint,
     EventHandler,
     Likelihood,
 )
@@ -45,6 +47,8 @@ _NOT_A_FUNCTION: Final = re.compile(r"^logging\.|(?:Stream|File)Handler$|Bluepri
 _NOT_AN_EVENT: Final = frozenset(("self", "cls", "signum", "sig", "argv", "environ", "scope"))
 _OTHER_FOLDERS: Final = re.compile(r"(?:^|/)(?:\.|(?:tests?|docs?|examples?|scripts|tools|node_modules)/)")
 _MAX_DEPTH: Final = 6
+_MAX_STEPS: Final = 2_000_000
+"""Limit on the nodes and parts that a search visits. Applications that contain each other multiply them."""
 
 
 class Found(NamedTuple):
@@ -72,7 +76,21 @@ class Project:
     def __init__(self, modules: Modules) -> None:
         self.modules = modules
         self._found: dict[tuple[str, str], Found | None] = {}
-        self._depth = 0
+        self._depth = self._steps = 0
+        self._is_middleware = functools.cache(self._contains_server_callable)
+
+    def _count(self, steps: int) -> None:
+        self._steps += steps
+        if self._steps > _MAX_STEPS:
+            raise AmbiguousEntryPoint(
+                "the Python modules are too complex to search for an entry point; move generated code out of "
+                "the entry file, and set spec.runtime.handler to `module.function` or `module:object`"
+            )
+
+    def _walk(self, node: ast.AST) -> list[ast.AST]:
+        nodes = list(ast.walk(node))
+        self._count(len(nodes))
+        return nodes
 
     def lookup(self, path: str, name: str) -> Found | None:
         """Return the application or factory that a module has under a name."""
@@ -84,6 +102,7 @@ class Project:
                 earlier = self._found[path, name]
                 if found := self._classify(module, name, value):
                     inner = found.inner | (earlier.inner if earlier else frozenset())
+                    self._count(len(inner))
                     self._found[path, name] = found._replace(inner=inner - {(path, name)})
             self._depth -= 1
         return self._found.get((path, name))
@@ -116,6 +135,7 @@ class Project:
         """Return the applications that statements such as `app.mount("/v1", api)` add to one."""
         module = self.modules.get(found.path)
         mounted: set[tuple[str, str]] = set()
+        self._count(len(module.statements) if module else 0)
         for statement in module.statements if module else ():
             if isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Call):
                 owner = dotted_name(statement.value.func)
@@ -152,7 +172,7 @@ class Project:
             return Found(path, name, inner, is_plain=not any(map(self._is_instance, inner)))
         has_application = any(map(self._is_instance, inner)) or any(
             isinstance(node, ast.Call) and self._is_constructor(module, dotted_name(node.func))
-            for node in ast.walk(value)
+            for node in self._walk(value)
         )
         is_wrapper = is_conventional or _MIDDLEWARE.fullmatch(callee) or self._is_middleware(module, callee)
         return Found(path, name, inner, is_plain=False) if has_application and is_wrapper else None
@@ -166,6 +186,7 @@ class Project:
         if isinstance(value, Import):
             return self.lookup(self.modules.locate(value.module, module.path), value.name)
         owner, _, name = dotted_name(value).rpartition(".")
+        self._count(owner.count("."))
         if not owner:
             return self.lookup(module.path, name) if isinstance(value, ast.Name) else None
         item = module.bindings.get(owner, [None])[-1]
@@ -174,28 +195,30 @@ class Project:
         return self.lookup(self.modules.locate(submodule(item), module.path), name)
 
     def _parts_in(self, module: Module, node: ast.AST) -> set[tuple[str, str]]:
-        references = (child for child in ast.walk(node) if isinstance(child, ast.Name | ast.Attribute))
-        found = (self._resolve(module, reference) for reference in references)
-        return {part for item in found if item for part in item.parts}
+        references = (child for child in self._walk(node) if isinstance(child, ast.Name | ast.Attribute))
+        found = {item for reference in references if (item := self._resolve(module, reference))}
+        self._count(sum(len(item.inner) for item in found))
+        return {part for item in found for part in item.parts}
 
     def _is_constructor(self, module: Module, callee: str) -> bool:
         """Return whether a name is a framework's application class, or a subclass in this module."""
         definition = module.bindings.get(callee, [None])[-1]
         if isinstance(definition, ast.ClassDef):
+            self._count(len(definition.bases))
             return any(_CONSTRUCTOR.fullmatch(dotted_name(base)) for base in definition.bases)
         return (
             _CONSTRUCTOR.fullmatch(submodule(definition) if isinstance(definition, Import) else callee)
             is not None
         )
 
-    def _is_middleware(self, module: Module, callee: str) -> bool:
+    def _contains_server_callable(self, module: Module, callee: str) -> bool:
         """Return whether a function or class of the project contains a WSGI or ASGI callable."""
         definition = module.bindings.get(callee, [None])[-1]
         if isinstance(definition, Import):
             source = self.modules.get(self.modules.locate(definition.module, module.path))
             definition = source.bindings.get(definition.name, [None])[-1] if source else None
         return isinstance(definition, Function | ast.ClassDef) and any(
-            isinstance(node, Function) and _has_server_signature(node) for node in ast.walk(definition)
+            isinstance(node, Function) and _has_server_signature(node) for node in self._walk(definition)
         )
 
     def _is_dash(self, module: Module, value: ast.Attribute) -> bool:
@@ -208,6 +231,7 @@ class Project:
 
         def is_application(value: ast.AST | None) -> bool:
             if isinstance(value, ast.Call):
+                self._walk(value)  # Several names may have this value.
                 callee = dotted_name(value.func)
                 is_wrapper = _MIDDLEWARE.fullmatch(callee) or self._is_middleware(module, callee)
                 return self._is_constructor(module, callee) or bool(is_wrapper and names_in(value) & created)
@@ -240,8 +264,8 @@ class Project:
         ]
         if "__getattr__" in module.bindings or "globals" in used:
             handlers.append(EventHandler(path, "handler", Likelihood.POSSIBLE))
-        for item in module.bindings.get("*", ()) if follows_stars else ():
-            source = isinstance(item, Import) and self.modules.locate(item.module, path)
+        stars = [item for item in module.bindings.get("*", ()) if follows_stars and isinstance(item, Import)]
+        for source in dict.fromkeys(self.modules.locate(item.module, path) for item in stars):
             unknown = Likelihood.CERTAIN if _stem(path) == "parser" else Likelihood.UNLIKELY
             handlers.append(EventHandler(path, "handler", Likelihood.UNLIKELY if source else unknown))
             if source:
@@ -269,7 +293,7 @@ class Project:
         if module is None:
             return False
         values = [value for value in module.bindings.get(handler.name, ()) if isinstance(value, ast.AST)]
-        names = {name for value in values for name in names_in(value)}
+        names = {name for value in set(values) for name in names_in(value)}
         values += [
             item for name in names for item in module.bindings.get(name, ()) if isinstance(item, ast.AST)
         ]

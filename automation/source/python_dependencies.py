@@ -9,14 +9,14 @@ install are rejected.
 import codecs
 import posixpath
 import re
-import tomllib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 
-from automation.source.manifest_files import InvalidManifest, read_json, read_text
+from automation.source.limits import MAX_PARSED_BYTES
+from automation.source.manifest_files import InvalidManifest, decode_text, parse_once, read_text, read_toml
 
 REQUIREMENTS: Final = "requirements.txt"
 PROJECT: Final = "pyproject.toml"
@@ -33,6 +33,10 @@ _NON_INDEX_SOURCE: Final[Mapping[str, re.Pattern[str]]] = {
     "Pipfile": re.compile(r"\b(path|file|git|editable) *="),
 }
 """Patterns in other tools' files for packages that come from the project's folder or a repository."""
+_PYLOCK_PACKAGE: Final = re.compile(r"(?m)^[ \t]*+(?:\[\[ *+packages *+\]\]|packages *+= *+\[\s*+[^\]])")
+_PYLOCK_REPOSITORY: Final = re.compile(r"(?m)^[ \t]*+\[packages\.vcs\]|(?:^|[{,])[ \t]*+vcs *+[=.]")
+_PIPENV_PACKAGE: Final = re.compile(r'"default"\s*+:\s*+\{\s*+"')
+"""Lock files can be too large to parse, so they are searched."""
 _SETTINGS: Final = ("uv.toml", "poetry.toml", "pdm.toml")
 """Settings files that these tools read as well."""
 
@@ -56,13 +60,15 @@ _OPTION: Final = re.compile(
 )
 _ALTERNATE_REQUIREMENTS: Final = re.compile(r"requirements(?:[/_.-]([\w.-]+))?\.(?:txt|in)")
 """Requirements files for one environment, or for pip-tools."""
-_INCLUDE_DIRECTIVE: Final = re.compile(r"(?:-r|--requirement)[= ]*(\S+)")
+_INCLUDE_DIRECTIVE: Final = re.compile(r"(?:-r|--requirement)[= ]*+(\S+)")
 _FILE_DIRECTIVE: Final = re.compile(r"(?:-[rc]|--requirement|--constraint)[= ]*([\w./-]+)", re.ASCII)
 """Matches only paths that need no quoting in a Dockerfile."""
 _IMAGE_FOLDERS: Final = ("code", "venv", "wrapper")
 """The folders beside which the files are copied."""
 _MAX_COPIED_FILES: Final = 10
 """Each file is a layer of the image."""
+_MAX_CHECKED_REQUIREMENTS: Final = 2000
+"""Parsing a requirement is slow. A longer list is installed with the code in place, which always works."""
 _VCS_URL: Final = re.compile(r"\b(?:git|hg|svn|bzr)\+\w+:")
 _WITHOUT_GIT: Final = re.compile(r"(?:^|/)python:[^@]*(?:slim|alpine)")
 
@@ -121,7 +127,10 @@ def _from_requirements(code: Mapping[str, bytes]) -> PythonDependencies | None:
         return None
     files = [REQUIREMENTS]
     for name in files:
-        for line in requirement_lines(code, name):
+        lines = requirement_lines(code, name)
+        if len(lines) > _MAX_CHECKED_REQUIREMENTS:
+            return PythonDependencies((REQUIREMENTS,))
+        for line in lines:
             if path := _find_included_file(line, name, code):
                 files += [] if path in files else [path]
             elif not _is_remote_requirement(line, code):
@@ -143,7 +152,7 @@ def _from_pylock(code: Mapping[str, bytes]) -> PythonDependencies | None:
     name = "pylock.toml"
     return (
         PythonDependencies((name,), _uses_only_indexes(code, name))
-        if read_toml(code, name).get("packages")
+        if _PYLOCK_PACKAGE.search(read_text(code, name))
         else None
     )
 
@@ -167,6 +176,7 @@ def _from_pyproject(code: Mapping[str, bytes]) -> PythonDependencies | None:
         return PythonDependencies(
             (lock, PROJECT), is_self_contained, _is_package(document), groups=_groups(document, lock)
         )
+    is_self_contained = is_self_contained and len(requirements) <= _MAX_CHECKED_REQUIREMENTS
     is_self_contained = is_self_contained and all(_is_remote_requirement(line, code) for line in requirements)
     return PythonDependencies(
         (PROJECT,), is_self_contained, _is_package(document) and "dependencies" not in dynamic
@@ -174,7 +184,7 @@ def _from_pyproject(code: Mapping[str, bytes]) -> PythonDependencies | None:
 
 
 def _from_pipenv(code: Mapping[str, bytes]) -> PythonDependencies | None:
-    if "Pipfile.lock" in code and _get_table(read_json(code, "Pipfile.lock"), "default"):
+    if _PIPENV_PACKAGE.search(read_text(code, "Pipfile.lock")):
         return PythonDependencies(("Pipfile.lock", "Pipfile"), _uses_only_indexes(code, "Pipfile.lock"))
     if _get_table(read_toml(code, "Pipfile"), "packages"):
         return PythonDependencies(("Pipfile",), _uses_only_indexes(code, "Pipfile"))
@@ -237,7 +247,7 @@ def _needs_vcs(code: Mapping[str, bytes], file: str) -> bool:
     if file == REQUIREMENTS:
         return any(_VCS_URL.search(line) for line in requirement_lines(code, REQUIREMENTS, follow=True))
     if file == "pylock.toml":
-        return any("vcs" in source for source in read_toml(code, file)["packages"])
+        return _PYLOCK_REPOSITORY.search(read_text(code, file)) is not None
     document = read_toml(code, "Pipfile" if file.startswith("Pipfile") else PROJECT)
     requirements = _get_strings(_get_table(document, "project"), "dependencies")
     return any("git" in source for source in package_sources(document)) or any(
@@ -266,7 +276,7 @@ def _is_remote_requirement(line: str, code: Mapping[str, bytes]) -> bool:
         return True
     try:
         requirement = Requirement(re.sub(r"\s--hash[= ]\S+", "", line))
-    except InvalidRequirement:
+    except (InvalidRequirement, RecursionError):
         return False
     # A requirement that looks like a name may be the path of a wheel.
     return requirement.name not in code and (requirement.url or "https://").startswith(
@@ -276,33 +286,36 @@ def _is_remote_requirement(line: str, code: Mapping[str, bytes]) -> bool:
 
 def requirement_lines(code: Mapping[str, bytes], name: str, *, follow: bool = False) -> list[str]:
     """Return a file's requirements without comments. With `follow`, add those of included files."""
-    text = re.sub(r"\\\r?\n", " ", _decode(code, name))
-    lines = [line for item in text.splitlines() if (line := re.sub(r"(^|\s)#.*", "", item).strip())]
-    if follow:
-        for other in [match[1] for line in lines if (match := _INCLUDE_DIRECTIVE.fullmatch(line))]:
-            path = posixpath.normpath(posixpath.join(posixpath.dirname(name), other))
-            lines += requirement_lines({item: code[item] for item in code if item != name}, path, follow=True)
+    lines, names, seen = list[str](), [name], {name}
+    for current in names:
+        # With hashes, the file is a lock file, and larger than other manifests.
+        own = parse_once(code, current, _parse_requirements, MAX_PARSED_BYTES)
+        lines += own
+        for match in filter(None, map(_INCLUDE_DIRECTIVE.fullmatch, own if follow else ())):
+            path = posixpath.normpath(posixpath.join(posixpath.dirname(current), match[1]))
+            if path in code and path not in seen:
+                seen.add(path)
+                names.append(path)
     return lines
 
 
-def _decode(code: Mapping[str, bytes], name: str) -> str:
+def _parse_requirements(content: bytes) -> list[str]:
+    text = re.sub(r"\\\r?\n", " ", _decode(content))
+    items = dict.fromkeys(text.splitlines())
+    return [line for item in items if (line := re.sub(r"(^|\s)#.*", "", item).strip())]
+
+
+def _decode(data: bytes) -> str:
     """Return a file's text, decoded by pip's rules: a byte order mark, or a coding comment at the top."""
-    data = code.get(name, b"")
     detected = next((encoding for bom, encoding in _ENCODINGS.items() if data.startswith(bom)), None)
-    comments = (_CODING.match(line) for line in data.split(b"\n")[:2])
+    comments = (_CODING.match(line) for line in data.split(b"\n", 2)[:2])
     detected = detected or next((match[1].decode() for match in comments if match), None)
     try:
-        return data.decode(detected) if detected else read_text(code, name)
-    except (LookupError, UnicodeDecodeError) as error:
-        raise InvalidManifest(f"{name} is not {detected} text: {error}; save it as UTF-8") from error
-
-
-def read_toml(code: Mapping[str, bytes], name: str) -> dict[str, Any]:
-    """Return a parsed TOML file, or {} if the file does not exist. Raises InvalidManifest."""
-    try:
-        return tomllib.loads(read_text(code, name))
-    except tomllib.TOMLDecodeError as error:
-        raise InvalidManifest(f"{name} is not valid TOML: {str(error)[:200]}") from error
+        if detected and codecs.lookup(detected).name in ("punycode", "idna"):  # They take quadratic time.
+            raise LookupError("it is an encoding for host names")
+        return data.decode(detected) if detected else decode_text(data)
+    except (LookupError, UnicodeError) as error:
+        raise ValueError(f"is not {detected} text: {error}; save it as UTF-8") from error
 
 
 def _get_strings(table: Mapping[str, Any], name: str) -> list[str]:

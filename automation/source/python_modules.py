@@ -45,18 +45,19 @@ class Module:
         self._tree = statements
 
     def _flatten(self, statements: Sequence[ast.stmt]) -> Iterator[ast.stmt]:
-        for statement in statements:
+        pending = list(reversed(statements))  # Each `elif` is nested in the last, too deeply for recursion.
+        while pending:
+            statement = pending.pop()
             if isinstance(statement, ast.If) and "__name__" in names_in(statement.test):
                 is_main = isinstance(statement.test, ast.Compare) and isinstance(
                     statement.test.ops[0], ast.Eq
                 )
                 self.main_block += statement.body if is_main else statement.orelse
-                yield from self._flatten(statement.orelse if is_main else statement.body)
+                pending += reversed(statement.orelse if is_main else statement.body)
             elif isinstance(statement, ast.If | ast.Try | ast.With):
-                blocks = [statement, *getattr(statement, "handlers", ())]
-                for block in blocks:
-                    for part in ("body", "orelse", "finalbody"):
-                        yield from self._flatten(getattr(block, part, ()))
+                for block in reversed([statement, *getattr(statement, "handlers", ())]):
+                    for part in ("finalbody", "orelse", "body"):
+                        pending += reversed(getattr(block, part, ()))
             else:
                 yield statement
 
@@ -87,10 +88,7 @@ class Modules:
                 return None
             self._remaining_bytes -= size
             text = self.code.text(path).removeprefix("\ufeff") if size else ""
-            try:
-                self._parsed[path] = Module(path, _parse(text))
-            except RecursionError:
-                self._parsed[path] = None
+            self._parsed[path] = Module(path, _parse(text))
         return self._parsed.get(path)
 
     def locate(self, module: str, importer: str = "") -> str:

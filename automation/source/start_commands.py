@@ -21,6 +21,8 @@ PACKAGE: Final = "package.json"
 
 _MAX_CHARACTERS: Final = 2000
 _MAX_DEPTH: Final = 3
+_MAX_EXPANSIONS: Final = 20
+"""Further calls of scripts stay as they are written. Nested calls would multiply."""
 _QUOTED: Final = r"""'[^']*'|"(?:\\.|[^"\\])*"|\\."""
 _STEP: Final = re.compile(rf"""(?:{_QUOTED}|[^&;|<>()`'"\\#\n])++""")
 _SEPARATOR: Final = re.compile(r"&&|;")
@@ -86,8 +88,10 @@ def find_start_command(code: Code) -> StartCommand | None:
         file, origin, chain = PACKAGE, "the start script", "npm start"
     else:
         return None
-    parsed = list(_expand(_split(chain), scripts, _build_scripts(code)))
-    steps = [step for step in parsed[:-1] if not _is_build_step(step, code)] + parsed[-1:]
+    build_scripts = _build_scripts(code)
+    parsed = list(_expand(_split(chain), scripts, build_scripts, iter(range(_MAX_EXPANSIONS, 0, -1))))
+    build_commands = {"tsc", *(scripts[name].strip() for name in build_scripts)}
+    steps = [step for step in parsed[:-1] if not _is_build_step(step, build_commands)] + parsed[-1:]
     if not steps or (file == PACKAGE and steps[-1].text == chain):
         before = file == PACKAGE and "prestart" in scripts
         text = f"({scripts['prestart']}) && {{ {written}\n}}" if before else written
@@ -160,7 +164,11 @@ def _split(command: str) -> list[Step]:
 
 
 def _expand(
-    steps: list[Step], scripts: Mapping[str, str], build_scripts: set[str], depth: int = 0
+    steps: list[Step],
+    scripts: Mapping[str, str],
+    build_scripts: set[str],
+    expansions: Iterator[int],
+    depth: int = 0,
 ) -> Iterator[Step]:
     """Replace each call of a script, such as `npm start`, with the steps of the script."""
     for step in steps:
@@ -169,14 +177,19 @@ def _expand(
             continue
         texts = [scripts[key] for key in (f"pre{name}", name) if key in scripts]
         # npm sets variables such as npm_package_version, which a plain shell lacks.
-        is_plain = name in scripts and depth < _MAX_DEPTH and not any("npm_" in text for text in texts)
+        is_plain = (
+            name in scripts
+            and depth < _MAX_DEPTH
+            and next(expansions, 0)
+            and not any("npm_" in text for text in texts)
+        )
         inner = _split(" && ".join(texts)) if is_plain else []
         if not inner:
             yield step
             continue
         separator = re.search(r" (?:&&|;) $|$", step.text)
         inner[-1] = inner[-1]._replace(text=inner[-1].text + (separator[0] if separator else ""))
-        yield from _expand(inner, scripts, build_scripts, depth + 1)
+        yield from _expand(inner, scripts, build_scripts, expansions, depth + 1)
 
 
 def _called_script(step: Step) -> str:
@@ -186,14 +199,10 @@ def _called_script(step: Step) -> str:
     return arguments[0] if program in _PACKAGE_MANAGERS and len(arguments) == 1 else ""
 
 
-def _is_build_step(step: Step, code: Code) -> bool:
+def _is_build_step(step: Step, build_commands: set[str]) -> bool:
     """Return whether the image build does what a step does."""
-    scripts, command = _scripts(code), " ".join(step.words)
-    return (
-        (step.words[0] in _PACKAGE_MANAGERS and step.words[1:] in ((), ("install",), ("i",), ("ci",)))
-        or command == "tsc"
-        or any(command == scripts[name].strip() for name in _build_scripts(code))
-    )
+    installs = step.words[0] in _PACKAGE_MANAGERS and step.words[1:] in ((), ("install",), ("i",), ("ci",))
+    return installs or " ".join(step.words) in build_commands
 
 
 def _collects_static_files(step: Step) -> bool:

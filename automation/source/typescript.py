@@ -13,7 +13,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from automation.source import language_versions
-from automation.source.code import Code, in_memory
+from automation.source.code import as_code
 from automation.source.handler_files import TYPESCRIPT, resolve_script
 from automation.source.manifest_files import read_package_json
 from automation.source.typescript_syntax import Constructs
@@ -26,6 +26,8 @@ _MIN_TYPESCRIPT_NODE_VERSION: Final = (22, 18)
 _MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 _MAX_PARSED_BYTES: Final = 256 * 1024
 
+_MAX_ALIASES: Final = 100
+"""With more path aliases and base folders, any unlisted package counts as an alias."""
 _NON_ERASABLE_SYNTAX: Final = re.compile(
     r"""^[ \t]*(?:export[ \t]+)?(?:(?:const[ \t]+)?enum[ \t]+\w | (?:namespace|module)[ \t]+[\w.]+\s*\{
         | import[ \t]+\w+[ \t]*=)
@@ -162,11 +164,13 @@ def _is_package(module: str) -> bool:
 def _read_settings(code: Mapping[str, bytes]) -> list[str]:
     """Return the tsconfig files and the project's files that they extend, without comments."""
     paths, texts = _tsconfig_files(code), []
+    seen = set(paths)
     for path in paths:
         texts.append(without_comments(code[path].decode("utf-8", "replace")))
         for name in re.findall(r'"(\.[^"]*?)(?:\.json)?"', "".join(_EXTENDS.findall(texts[-1]))):
             base = posixpath.normpath(posixpath.join(posixpath.dirname(path), f"{name}.json"))
-            paths += [base] if base in code and base not in paths else []
+            paths += [base] if base in code and base not in seen else []
+            seen.add(base)
     return texts
 
 
@@ -186,7 +190,7 @@ def _read_loadable_sources(code: Mapping[str, bytes], entry: str, image: str) ->
     version = language_versions.version_key(language_versions.tag_version(image) or "24")
     if version < _MIN_TYPESCRIPT_NODE_VERSION[: len(version)]:
         return None
-    source = code if isinstance(code, Code) else in_memory(code)
+    source = as_code(code)
     resolver, seen, pending, remaining_bytes = _ImportResolver(source), {entry}, {entry}, _MAX_SEARCH_BYTES
     sources = []
     while pending:
@@ -222,13 +226,11 @@ class _ImportResolver:
         package = read_package_json(code)
         groups = (package.get(f"{kind}ependencies") or {} for kind in ("d", "devD", "optionalD", "peerD"))
         self._packages = {name for group in groups if isinstance(group, dict) for name in group}
-        self._bases, self._aliases = [], []
+        self._bases, self._aliases = set[str](), set[str]()
         for path in _tsconfig_files(code):
             text, folder = code[path].decode("utf-8", "replace"), posixpath.dirname(path)
-            self._aliases += [key for key in _PATHS.findall(text) if key != "*"]
-            self._bases += [
-                posixpath.normpath(posixpath.join(folder, base_url)) for base_url in _BASE.findall(text)
-            ]
+            self._aliases |= set(_PATHS.findall(text)) - {"*"}
+            self._bases |= {posixpath.normpath(posixpath.join(folder, url)) for url in _BASE.findall(text)}
 
     def typescript_imports(self, path: str, text: str) -> set[str] | None:
         """Return the TypeScript files that a file imports, or None if Node.js cannot run it directly."""
@@ -283,6 +285,8 @@ class _ImportResolver:
         package = "/".join(name.split("/")[: 2 if name.startswith("@") else 1])
         if package in self._packages or name.startswith(("node:", "#")):
             return False
+        if len(self._aliases) + len(self._bases) > _MAX_ALIASES:
+            return True
         return any(fnmatchcase(name, alias) for alias in self._aliases) or any(
             resolve_script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases
         )

@@ -9,7 +9,7 @@ from automation.source.languages import NODEJS, PYTHON, Language
 from automation.source.manifest_files import read_package_json
 from automation.source.nodejs_project import LOCKS
 
-_PINNED_REQUIREMENT: Final = re.compile(r"[-./]|[^;]*(?:==[^;*]*(?:;|$)|@)")
+_PINNED_REQUIREMENT: Final = re.compile(r"[-./]|[^;@]*+@|(?>[^;]*==)[^;*]*+(?:;|$)")
 """Matches an option, a local path, an exact version or a URL."""
 
 

@@ -5,7 +5,6 @@ Constraints that cannot be parsed are left to the tools, which read their own fi
 """
 
 import re
-import tomllib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Final, NamedTuple
@@ -16,17 +15,25 @@ from semantic_version import NpmSpec, Version
 from automation.errors import InvalidEvent
 from automation.source import language_versions
 from automation.source.languages import NODEJS, PYTHON, Language
-from automation.source.manifest_files import read_package_json, read_text
+from automation.source.manifest_files import (
+    InvalidManifest,
+    decode_text,
+    parse_once,
+    read_package_json,
+    read_toml,
+)
 
 _SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
 """Matches a single version in the format of version managers."""
-_PYTHON_REQUIRES: Final = re.compile(r"""\bpython_requires\s*=\s*["']?([^"'\n#]+)""")
+_PYTHON_REQUIRES: Final = re.compile(r"""\bpython_requires\s*+=\s*+["']?([^"'\n#]+)""")
 _NODE_LTS_VERSIONS: Final = {
     **{"lts/fermium": "14", "lts/gallium": "16", "lts/hydrogen": "18"},
     **{"lts/iron": "20", "lts/jod": "22", "lts/krypton": "24"},
 }
 """Node.js LTS aliases in .nvmrc."""
 _SPACE_AFTER_OPERATOR: Final = re.compile(r"([<>=~^]) +")
+_MAX_CHARACTERS: Final = 200
+"""A constraint is evaluated for hundreds of releases, so a longer one is left to the tools."""
 _RELEASES: Final = range(60)
 """The minor and patch numbers to try. No version has had more releases."""
 
@@ -46,7 +53,11 @@ def version_constraints(code: Mapping[str, bytes], language: Language, entry: st
     if read is None:
         return []  # the `go` command reads Go's version files itself
     for folder in PurePosixPath(entry).parents:
-        declarations = [(name, text, parse(text)) for name, text, parse in read(code, folder) if text]
+        declarations = [
+            (name, text, parse(text))
+            for name, text, parse in read(code, folder)
+            if 0 < len(text) <= _MAX_CHARACTERS
+        ]
         if constraints := [
             VersionConstraint(str(folder / name), text, accepts)
             for name, text, accepts in declarations
@@ -202,14 +213,14 @@ def _python_requires(code: Mapping[str, bytes], path: PurePosixPath) -> str:
 
 def _first_line(code: Mapping[str, bytes], path: PurePosixPath) -> str:
     """Return the first line of a file that is not a comment."""
-    lines = (line.partition("#")[0].strip() for line in read_text(code, str(path)).splitlines())
+    lines = (line.partition("#")[0].strip() for line in parse_once(code, str(path), decode_text).splitlines())
     return next(filter(None, lines), "")
 
 
 def _parse_toml(code: Mapping[str, bytes], path: PurePosixPath) -> dict[str, Any]:
     try:
-        return tomllib.loads(read_text(code, str(path)))
-    except tomllib.TOMLDecodeError:
+        return read_toml(code, str(path))
+    except InvalidManifest:
         return {}  # `python_dependencies` reports the error if the build uses this file
 
 

@@ -16,10 +16,10 @@ from typing import Any, Final
 from packaging.utils import canonicalize_name
 
 from automation.source.go import referenced_folders
-from automation.source.manifest_files import InvalidManifest
+from automation.source.manifest_files import InvalidManifest, read_toml
 from automation.source.monorepos import FOLDER_FILE, python_local_paths, workspace_packages
 from automation.source.nodejs_project import LOCKS
-from automation.source.python_dependencies import PROJECT, read_toml
+from automation.source.python_dependencies import PROJECT
 from kn_lambda.project.gitignore import references_in, repository_of, uploadable_files
 from kn_lambda.project.package_json import (
     MANIFEST,

@@ -146,7 +146,9 @@ def test_size_change_during_read_is_retryable(size):
     ({"a": 101}, SourceLimits(file_bytes=100), "a has 101 bytes; the limit is 100"),
     ({"a": 99, "b": 99}, SourceLimits(total_bytes=150), "198 bytes in total; the limit is 150"),
     (dict.fromkeys("abcdef", 1), SourceLimits(files=5), "7 files; the limit is 5"),
-    ({"requirements.txt": MAX_TEXT_BYTES + 1}, SourceLimits(), "requirements.txt … reduce their size"),
+    ({"requirements.txt": 2**22 + 1}, SourceLimits(), "requirements.txt has 4194305 bytes; the limit is"),
+    ({"pyproject.toml": 2**20 + 1}, SourceLimits(), "pyproject.toml has 1048577 bytes; the limit is 1048576"),
+    ({"pylock.toml": MAX_TEXT_BYTES + 1}, SourceLimits(), "pylock.toml … reduce their size"),
 )
 def test_rejects_oversized_code_before_reading(sizes, limits, problem):
     with expect_error(problem):
