@@ -1,6 +1,5 @@
 """Compares the code that a plan would deploy with the code of the running revision."""
 
-import difflib
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from automation.builds.preparation import PreparedContext
 from automation.errors import PlatformError, SourceNotFound
 from automation.functions.plan_model import CHANGED, NEW, REMOVED, CodeChange, FileChange
 from automation.functions.state import Deployment, FunctionState
+from automation.plans.line_diffs import LineDiffs
 from automation.ports import SourceStore
 from automation.settings import AutomationSettings
 from automation.source import build_context
@@ -18,7 +18,7 @@ from kn_common import textfiles
 
 _MAX_FILE_BYTES: Final = 512 * 1024
 _MAX_FILE_LINES: Final = 10_000
-"""Larger files are not compared by line, because that could take minutes."""
+"""Larger files are not compared by line, because nobody would review the result."""
 _MAX_TOTAL_BYTES: Final = 4 * 1024 * 1024
 """Maximum size of one context's text that is held in memory."""
 
@@ -95,20 +95,21 @@ def read_files(context: IO[bytes], handler: str) -> dict[str, FileContent]:
 
 def diff_files(before: Mapping[str, FileContent], after: Mapping[str, FileContent]) -> tuple[FileChange, ...]:
     """Return the files that differ, sorted by path."""
+    diffs = LineDiffs()
     return tuple(
-        _diff_file(path, before.get(path), after.get(path))
+        _diff_file(path, before.get(path), after.get(path), diffs)
         for path in sorted({*before, *after})
         if before.get(path) != after.get(path)
     )
 
 
-def _diff_file(path: str, old: FileContent | None, new: FileContent | None) -> FileChange:
+def _diff_file(path: str, old: FileContent | None, new: FileContent | None, diffs: LineDiffs) -> FileChange:
     texts = [content.text if content else "" for content in (old, new)]
     lines = None
     if None not in texts:
         before, after = ((text or "").splitlines() for text in texts)
         if max(len(before), len(after)) <= _MAX_FILE_LINES:
-            lines = tuple(difflib.unified_diff(before, after, lineterm=""))[2:]
+            lines = diffs.compare(before, after)
     return FileChange(path=path, change=NEW if not old else CHANGED if new else REMOVED, lines=lines)
 
 

@@ -5,7 +5,6 @@ It converts a revision's archive to editable text files, and back.
 
 import asyncio
 import contextlib
-import difflib
 import hashlib
 import os.path
 import tarfile
@@ -22,6 +21,7 @@ from automation.events.function_ids import NAME, is_function_id
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
 from automation.function_stacks.function_list import Query
+from automation.plans.line_diffs import LineDiffs
 from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
@@ -100,13 +100,13 @@ def pack_archive(files: Iterable[File], executable: Collection[str] = ()) -> tup
 
 def diff_files(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
     """Return the lines of a unified diff, by file."""
-    return [
-        line
-        for path in sorted({*before, *after})
-        for line in difflib.unified_diff(
-            before.get(path, "").splitlines(), after.get(path, "").splitlines(), path, path, lineterm=""
-        )
-    ]
+    diffs, lines = LineDiffs(), list[str]()
+    for path in sorted({*before, *after}):
+        old, new = (files.get(path, "").splitlines() for files in (before, after))
+        if old != new:
+            hunks = diffs.compare(old, new) or ("@@ too many changes to show @@",)
+            lines += (f"--- {path}", f"+++ {path}", *hunks)
+    return lines
 
 
 def _read_text(files: tarfile.TarFile, member: tarfile.TarInfo) -> str | None:

@@ -7,7 +7,7 @@ import pytest
 from automation.errors import PlanOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Schedule
 from automation.events.model import Notice
-from automation.plans.code_changes import diff_files, read_files
+from automation.plans.code_changes import FileContent, diff_files, read_files
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.factories import approving, dry
@@ -145,6 +145,15 @@ def compared(before, after):
 )
 def test_lists_changed_files_with_line_counts(before, after, changes):
     assert [(change.change, change.added, change.removed) for change in compared(before, after)] == changes
+
+
+def test_regenerated_file_is_not_compared_and_does_not_hide_other_edits():
+    def files(word):
+        generated = "".join(f"{number}\n{word}{number}\n" for number in range(2500))
+        edited = "".join(f"{number}\n" for number in range(9000)) + word
+        return {"a": FileContent(word, generated), "b": FileContent(word, edited)}
+
+    assert [change.added for change in diff_files(files("old"), files("new"))] == [None, 1]
 
 
 def test_plan_says_what_is_served_and_flags_a_change(world):
