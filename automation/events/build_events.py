@@ -65,6 +65,9 @@ def _parse_finding(value: Any, problems: list[str]) -> Finding:
 
 MAX_LOG_TAIL_CHARACTERS: Final = 8192
 
+REJECTED: Final = "rejected"
+"""The image was built, but the API server rejected the function's objects."""
+
 FAILURE_REASONS: Final = (
     "oom",
     "deadline",
@@ -76,11 +79,12 @@ FAILURE_REASONS: Final = (
     "never_scheduled",
     "evicted",
     "lost",
+    REJECTED,
     VULNERABILITIES,
     NOT_SCANNED,
     "error",
 )
-"""Reasons that the build monitor and the scan policy report. Other senders may use other values."""
+"""Reasons that the build monitor and the control plane report. Other senders may use other values."""
 
 _ANY_RUNTIME: Final = tuple(runtime for runtimes in RUNTIMES.values() for runtime in runtimes)
 _FAILURE_STATUSES: Final = ("failed", "failure", "error", "timeout", "cancelled")

@@ -3,10 +3,14 @@
 An expression is compiled once into a function of the event. In the specification, every expression returns
 a value even if it has errors. Here, an error is an exception that carries that value. As in the
 specification's grammar, `NOT` binds tighter than comparisons, so `NOT (a = b)` needs its parentheses.
+
+Tenants write the expressions, and one event loop evaluates them all. Their depth is therefore limited, and so
+are the characters that they process: a short expression could otherwise build a string of any length.
 """
 
 import re
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
 
 from automation.events.filter_inputs import SOURCE, UnknownAttribute, match_any_alias
@@ -19,7 +23,10 @@ Expression = Callable[[Attributes], Value]
 MAX_INTEGER: Final = 2**31 - 1
 """Largest integer."""
 _MAX_DEPTH: Final = 100
-"""Maximum nesting of parentheses and operators."""
+"""Maximum nesting of parentheses and operators. A list of logical or arithmetic terms is one level."""
+MAX_CHARACTERS: Final = 4_000_000
+"""Maximum number of characters that are read, built and compared within `with_budget`."""
+_remaining_characters: Final = ContextVar[list[int] | None]("remaining_characters", default=None)
 
 
 class InvalidExpression(ValueError):
@@ -34,6 +41,10 @@ class EvaluationError(Exception):
         self.kind = kind
         self.value = value
         """The value that the expression returns despite the error."""
+
+
+class TooExpensive(Exception):
+    """The evaluation was stopped, so its result is unknown."""
 
 
 class _Token(NamedTuple):
@@ -65,11 +76,27 @@ def compile_expression(text: str) -> Expression:
 
 
 def evaluates_true(expression: Expression, event: Attributes) -> bool:
-    """Return whether the expression evaluates to true for an event, without errors."""
+    """Return whether the expression evaluates to true for an event, without errors. Raises TooExpensive."""
     try:
-        return expression(event) is True
+        return with_budget(expression, event) is True
     except EvaluationError:
         return False
+
+
+def with_budget(evaluate: Callable[[Attributes], Value], event: Attributes) -> Value:
+    """Call a function whose expressions share one budget of MAX_CHARACTERS. Raises TooExpensive."""
+    token = _remaining_characters.set(_remaining_characters.get() or [MAX_CHARACTERS])
+    try:
+        return evaluate(event)
+    finally:
+        _remaining_characters.reset(token)
+
+
+def _spend(characters: int) -> None:
+    if remaining := _remaining_characters.get():
+        remaining[0] -= characters
+        if remaining[0] < 0:
+            raise TooExpensive(f"the expressions process more than {MAX_CHARACTERS:,} characters")
 
 
 def _tokenize(text: str) -> list[_Token]:
@@ -105,6 +132,8 @@ class _Parser:
         self._tokens = _tokenize(text)
         self._next = 0
         self._depth = 0
+        self._height = 0
+        """Number of nested operations in what the current call of `expression` has parsed."""
         self._uncompared_sources = 0
         """Number of references to `source` that are not part of a complete comparison yet."""
 
@@ -113,23 +142,39 @@ class _Parser:
         return self._tokens[self._next]
 
     def syntax_error(self, expected: str) -> InvalidExpression:
-        actual = repr(self.current.text) if self.current.text else "the end of the expression"
+        actual = repr(self.current.text[:40]) if self.current.text else "the end of the expression"
         return InvalidExpression(f"expected {expected} at character {self.current.at + 1}, found {actual}")
 
     def expression(self, min_precedence: int) -> Expression:
         self._depth += 1
-        if self._depth > _MAX_DEPTH:
-            raise InvalidExpression("the expression is nested too deeply")
-        sources_before = self._uncompared_sources
+        _check_depth(self._depth)
+        sources_before, outer_height, self._height = self._uncompared_sources, self._height, 0
         left = self._parse_prefix()
-        while (
-            self.current.kind == "sign"
-            and (precedence := _PRECEDENCE.get(self.current.text, 0))
-            and precedence >= min_precedence
-        ):
-            left = self._parse_infix(left, self._consume().text, precedence, sources_before)
-        self._depth -= 1
+        while (precedence := self._next_precedence()) and precedence >= min_precedence:
+            if precedence == _LOGIC:
+                left = _logic(left, self._parse_terms(precedence))
+            elif precedence in (_SUM, _PRODUCT):
+                left = _arithmetic(left, self._parse_terms(precedence))
+            else:
+                left = self._parse_infix(left, self._consume().text, precedence, sources_before)
+            self._add_level()
+        self._depth, self._height = self._depth - 1, max(outer_height, self._height)
         return left
+
+    def _next_precedence(self) -> int:
+        return _PRECEDENCE.get(self.current.text, 0) if self.current.kind == "sign" else 0
+
+    def _add_level(self) -> None:
+        """Count an operation. It nests its left operand, although the parser does not recurse for that."""
+        self._height += 1
+        _check_depth(self._height)
+
+    def _parse_terms(self, precedence: int) -> list[tuple[str, Expression]]:
+        """Parse the following operators of one precedence, each with its right operand."""
+        terms = []
+        while self._next_precedence() == precedence:
+            terms.append((self._consume().text, self.expression(precedence + 1)))
+        return terms
 
     def _consume(self, *texts: str) -> _Token:
         token = self.current
@@ -146,6 +191,7 @@ class _Parser:
         if token.kind == "sign" and token.text in ("NOT", "-"):
             self._consume()
             operand = self.expression(_UNARY)
+            self._add_level()
             if token.text == "-":
                 return _apply(lambda value: _check_int32(-value), (int,), 0, operand)
             return _apply(lambda value: not value, (bool,), False, operand)
@@ -163,9 +209,10 @@ class _Parser:
         if token.kind not in ("integer", "text"):
             raise self.syntax_error("a value")
         self._consume()
-        value: Value = int(token.text) if token.kind == "integer" else _unquote(token.text)
+        # Eleven digits are already too many, and `int` rejects thousands with another error.
+        value = int(token.text.lstrip("0")[:11] or 0) if token.kind == "integer" else _unquote(token.text)
         if isinstance(value, int) and value > MAX_INTEGER + 1:
-            raise InvalidExpression(f"{token.text} is too large for a 32-bit integer")
+            raise InvalidExpression(f"{token.text[:40]} is too large for a 32-bit integer")
         return lambda _: value
 
     def _parse_name(self) -> Expression:
@@ -183,7 +230,10 @@ class _Parser:
             raw = event.get(attribute)
             if raw is None:
                 raise EvaluationError("missingAttribute", False)
-            return raw if isinstance(raw, bool | int) else str(raw)
+            if isinstance(raw, bool | int):
+                return raw
+            _spend(len(text := str(raw)))
+            return text
 
         return value
 
@@ -197,6 +247,7 @@ class _Parser:
     def _parse_call(self) -> Expression:
         name = self._consume().text.upper()
         arguments = self._parse_list(may_be_empty=True)
+        self._add_level()
         for function in _FUNCTIONS.get(name, ()):
             types = function.types
             if function.repeats_last and len(arguments) >= len(types) - 1:
@@ -204,7 +255,7 @@ class _Parser:
             if len(types) == len(arguments):
                 return _apply(function.run, types, function.zero, *arguments, explicit=True)
         hint = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
-        raise InvalidExpression(f"unknown function {name} with {len(arguments)} argument(s){hint}")
+        raise InvalidExpression(f"unknown function {name[:40]} with {len(arguments)} argument(s){hint}")
 
     def _parse_list(self, *, may_be_empty: bool) -> list[Expression]:
         self._consume("(")
@@ -233,17 +284,15 @@ class _Parser:
         if operator_name == "LIKE":
             if self.current.kind != "text":
                 raise self.syntax_error("a quoted string")
-            pattern = _like_pattern(_unquote(self._consume().text))
-            return _apply(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
+            return _apply(_like(_unquote(self._consume().text)), (str,), False, left)
         if operator_name == "IN":
             return _in(left, self._parse_list(may_be_empty=False))
-        # Logical operators are right-associative, as in the grammar.
-        right = self.expression(precedence if precedence == _LOGIC else precedence + 1)
-        if precedence == _LOGIC:
-            return _logic(operator_name, left, right)
-        if precedence == _COMPARISON:
-            return _comparison(operator_name, left, right)
-        return _apply(_ARITHMETIC[operator_name], (int, int), 0, left, right)
+        return _comparison(operator_name, left, self.expression(precedence + 1))
+
+
+def _check_depth(depth: int) -> None:
+    if depth > _MAX_DEPTH:
+        raise InvalidExpression(f"the expression is nested too deeply; allowed: {_MAX_DEPTH} levels")
 
 
 def _apply(
@@ -271,6 +320,8 @@ def _apply(
             if explicit or types != (bool,):
                 raise EvaluationError(failure.kind, zero) from None
             raise EvaluationError(failure.kind, run(False)) from None
+        if explicit:
+            _spend(sum(len(argument) for argument in arguments if isinstance(argument, str)))
         return run(*arguments)
 
     return evaluate
@@ -300,22 +351,47 @@ def _check_int32(number: int) -> int:
     return number
 
 
-def _logic(operator_name: str, left: Expression, right: Expression) -> Expression:
+def _logic(first: Expression, terms: list[tuple[str, Expression]]) -> Expression:
+    """Return a list of logical terms. As in the grammar, each operator applies to all that follows it."""
+    operators, operands = [*(name for name, _ in terms), ""], [first, *(operand for _, operand in terms)]
+
+    def evaluate(event: Attributes) -> Value:
+        pending: list[bool | UnknownAttribute] = []  # the left sides of XOR, and unknown ones of AND
+        for operand, operator_name in zip(operands, operators, strict=True):
+            try:
+                result = bool(cast(operand(event), bool))
+            except EvaluationError as failure:
+                raise EvaluationError(failure.kind, False) from None
+            except UnknownAttribute as unknown:
+                # For OR, the unknown operand could still fail, which would make the result false.
+                if operator_name != "AND":
+                    raise
+                pending.append(unknown)
+                continue
+            if operator_name == "XOR":
+                pending.append(result)
+            elif result == (operator_name == "OR"):
+                break
+        for left in reversed(pending):
+            if isinstance(left, bool):
+                result = left != result
+            elif result:
+                raise left
+        return result
+
+    return evaluate
+
+
+def _arithmetic(first: Expression, terms: list[tuple[str, Expression]]) -> Expression:
     def evaluate(event: Attributes) -> Value:
         try:
-            try:
-                first = cast(left(event), bool)
-            except UnknownAttribute:
-                # For OR, the unknown operand could still fail, which would make the result false.
-                if operator_name == "AND" and cast(right(event), bool) is False:
-                    return False
-                raise
-            if (operator_name, first) in (("AND", False), ("OR", True)):
-                return first
-            second = cast(right(event), bool)
+            result = first(event)
+            for operator_name, operand in terms:
+                second = operand(event)
+                result = _ARITHMETIC[operator_name](cast(result, int), cast(second, int))
         except EvaluationError as failure:
-            raise EvaluationError(failure.kind, False) from None
-        return first != second if operator_name == "XOR" else second
+            raise EvaluationError(failure.kind, 0) from None
+        return result
 
     return evaluate
 
@@ -369,6 +445,17 @@ _ARITHMETIC: Final[Mapping[str, Callable[[Any, Any], Value]]] = {
 }
 
 
+def _like(text: str) -> Callable[[str], bool]:
+    """Return the test for a LIKE pattern. Each part that follows a `%` is tried at every position."""
+    pattern, width = _like_pattern(text), max(map(len, re.split(r"(?<!\\)%", text)[1:]), default=0)
+
+    def matches(value: str) -> bool:
+        _spend(len(value) * width)
+        return pattern.fullmatch(value) is not None
+
+    return matches
+
+
 def _like_pattern(text: str) -> re.Pattern[str]:
     """Compile a LIKE pattern. Atomic groups prevent backtracking between two `%` wildcards."""
     pieces = re.findall(r"\\[%_]|%+|_|[^%_\\]+|\\", text)
@@ -405,6 +492,11 @@ def _absolute(number: int) -> int:
     return abs(number)
 
 
+def _join(separator: str, *texts: str) -> str:
+    _spend(len(separator) * len(texts))
+    return separator.join(texts)
+
+
 def _left(text: str, length: int) -> str:
     if length < 0:
         raise EvaluationError("functionEvaluation", text)
@@ -436,7 +528,7 @@ _FUNCTIONS: Final[Mapping[str, tuple[_Function, ...]]] = {
     "ABS": (_Function((int,), 0, _absolute),),
     "LENGTH": (_Function((str,), 0, len),),
     "CONCAT": (_Function((str,), "", lambda *texts: "".join(texts), repeats_last=True),),
-    "CONCAT_WS": (_Function((str, str), "", lambda between, *texts: between.join(texts), repeats_last=True),),
+    "CONCAT_WS": (_Function((str, str), "", _join, repeats_last=True),),
     "LOWER": (_Function((str,), "", str.lower),),
     "UPPER": (_Function((str,), "", str.upper),),
     "TRIM": (_Function((str,), "", str.strip),),

@@ -11,7 +11,7 @@ from typing import Final
 from automation.events import function_ids, string_formats
 from automation.events.configuration import ALL_FIELDS, SCALARS
 from automation.events.field_readers import Fields, ParseContext, as_integer, section
-from automation.events.function_spec import aliases
+from automation.events.function_spec import aliases, sizes
 from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
 from automation.events.function_spec.rollout import traffic_steps
@@ -117,6 +117,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         fields.add_problem(
             "spec", "missing; send an object with source, runtime and any non-default settings"
         )
+    sizes.check_written(fields)
     written = section(fields, "spec", *_SECTIONS, *aliases.WIRE_NAMES, aliases.ALLOW_LOOP)
     spec = Fields(aliases.to_wire_names(written), fields.problems, "spec")
     source, runtime = section(spec, "source"), section(spec, "runtime")

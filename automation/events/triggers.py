@@ -7,8 +7,9 @@ where a final `*` matches any suffix. `filters` uses the dialects of Knative Tri
 filters is ignored.
 """
 
+import functools
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Any, Final
 
@@ -32,6 +33,24 @@ def matcher(entry: Json) -> Filter:
         _one_of(name, _as_tuple(entry[name])) for name in SHORTHAND_ATTRIBUTES if name in entry
     ]
     return all_of([*attribute_filters, *(parse_filter(spec) for spec in entry.get(FILTERS, ()))])
+
+
+def find_filter_error(entries: Iterable[Json]) -> str:
+    """Return why an entry of a stored `on:` cannot be compiled, or "". An earlier release has accepted it."""
+    for index, entry in enumerate(entries):
+        if FILTERS in entry and (error := _find_entry_error(json.dumps(entry))):
+            return f"spec.on[{index}]: {error}"
+    return ""
+
+
+@functools.lru_cache(maxsize=1024)
+def _find_entry_error(entry: str) -> str:
+    """Each status asks for this, and compiling takes far longer than encoding."""
+    try:
+        matcher(json.loads(entry))
+    except InvalidFilter as error:
+        return str(error)
+    return ""
 
 
 def types_of(entry: Json) -> tuple[str, ...]:
@@ -71,26 +90,28 @@ def _one_of(name: str, patterns: tuple[str, ...]) -> Filter:
 MAX_ENTRIES: Final = 20
 MAX_BYTES: Final = 16 * 1024
 """Total limit for all entries, because the state stores them with every retained revision."""
+MAX_EMITTED_TYPES: Final = 256
+"""The search for loops compares each of them with each subscribed type of the tenant."""
 _ALLOWED: Final = "a list of event types, or of objects with type, source, subject or filters"
 
 
 def subscriptions(spec: Fields) -> str:
     """Return the entries as a JSON string. Empty if the function has no subscriptions."""
-    value = spec.value("on")
+    value, path = spec.value("on"), "spec.on"
     if value is None:
-        return _to_json(_entries_from_eventing(spec.value("eventing")))
+        value, path = _entries_from_eventing(spec.value("eventing")), "spec.eventing.triggers"
     if isinstance(value, str | dict):
         value = [value]
     if not isinstance(value, list):
-        spec.reject("spec.on", value, _ALLOWED)
+        spec.reject(path, value, _ALLOWED)
         return ""
     entries = [
-        entry for index, raw in enumerate(value) if (entry := _parse_entry(spec, f"spec.on[{index}]", raw))
+        entry for index, raw in enumerate(value) if (entry := _parse_entry(spec, f"{path}[{index}]", raw))
     ]
     text = _to_json(entries)
     if len(value) > MAX_ENTRIES or len(text) > MAX_BYTES:
         spec.add_problem(
-            "spec.on", f"too large; allowed: at most {MAX_ENTRIES} entries with {MAX_BYTES} bytes in total"
+            path, f"too large; allowed: at most {MAX_ENTRIES} entries with {MAX_BYTES} bytes in total"
         )
     return text
 
@@ -105,6 +126,9 @@ def returned_event_types(spec: Fields) -> str:
     if not fields.has("types"):
         fields.add_problem("spec.answers.types", "missing; send the event types that the handler returns")
     types = _string_or_list(fields, "types")
+    if isinstance(types, list) and len(types) > MAX_EMITTED_TYPES:
+        problem = f"{len(types)} types exceed the limit of {MAX_EMITTED_TYPES}"
+        fields.add_problem("spec.answers", f"{problem}; replace some with a prefix, such as order.*")
     may_circle = {"mayCircle": True} if fields.flag("may_circle") else {}
     declaration = {"types": [types] if isinstance(types, str) else types, **may_circle}
     return json.dumps(declaration, separators=(",", ":"))
@@ -177,7 +201,7 @@ def _entries_from_eventing(eventing: Any) -> list[dict[str, Any]]:
         entry
         for trigger in (triggers if isinstance(triggers, list) else [eventing])
         if isinstance(trigger, dict) and (entry := _entry_from_trigger(trigger))
-    ][:MAX_ENTRIES]
+    ]
 
 
 def _entry_from_trigger(trigger: dict[str, Any]) -> dict[str, Any]:
@@ -188,12 +212,6 @@ def _entry_from_trigger(trigger: dict[str, Any]) -> dict[str, Any]:
         and isinstance(attribute_filter.get("attributes"), dict)
     ):
         # An empty value matches anything, so a filter with only empty values is dropped.
-        filters = [
-            {"exact": {name: value for name, value in attribute_filter["attributes"].items() if value != ""}}
-        ]
-    try:
-        for spec in filters if isinstance(filters, list) else ():
-            parse_filter(spec)
-    except InvalidFilter:
-        return {}
-    return {FILTERS: filters} if isinstance(filters, list) and filters else {}
+        exact = {name: value for name, value in attribute_filter["attributes"].items() if value != ""}
+        filters = [{"exact": exact}] if exact else []
+    return {FILTERS: filters} if filters else {}

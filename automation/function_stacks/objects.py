@@ -1,6 +1,7 @@
 """Creates, changes and deletes a stack's objects on the API server."""
 
 import contextlib
+import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -26,6 +27,12 @@ _MANAGER: Final = "pulumi-kubernetes"
 """Field manager of all changes. Pulumi's provider and the engine take over its fields."""
 
 
+_REJECTIONS: Final = (400, 403, 413, 422)
+"""Statuses with which validation, webhooks, policies and quotas reject an object."""
+NOT_A_REJECTION: Final = re.compile(
+    r'forbidden: User ".*" cannot |jobs\.batch ".*" is forbidden: exceeded quota'
+)
+"""A missing permission is the platform's fault, and the quota of Jobs has room again when builds end."""
 _CHANGE_ATTEMPTS: Final = 8
 """Attempts to change an object whose controller keeps writing its status."""
 UPDATE_ID: Final = "build.notifi.network/update-id"
@@ -49,6 +56,10 @@ class ObjectRequestFailed(Exception):
 
 class ObjectGone(ObjectRequestFailed):
     """A required object does not exist."""
+
+
+class ObjectRejected(ObjectRequestFailed):
+    """The API server will not accept an object as it is declared."""
 
 
 class Writer(NamedTuple):
@@ -227,8 +238,11 @@ def _translate_errors(verb: str, manifest: Mapping[str, Any]) -> Iterator[None]:
         yield
     except AlreadyExists as error:
         advice = "it already exists and is not owned by this function; delete it or rename the function"
-        raise ObjectRequestFailed(f"cannot {verb} {target}: {advice}") from error
+        raise ObjectRejected(f"cannot {verb} {target}: {advice}") from error
     except ApiError as error:
+        is_rejection = verb in ("create", "change") and error.code in _REJECTIONS
+        if is_rejection and not (error.is_admission_unavailable or NOT_A_REJECTION.search(error.message)):
+            raise ObjectRejected(f"cannot {verb} {target}: {error.message}") from error
         raise ObjectRequestFailed(
             f"cannot {verb} {target}: {error.message}",
             is_unanswered=error.code >= 500,

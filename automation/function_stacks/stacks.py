@@ -22,9 +22,15 @@ from functools import partial
 from itertools import takewhile
 from typing import Final
 
-from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
+from automation.errors import (
+    DependencyUnavailable,
+    DeployFailed,
+    DeploymentRejected,
+    PlatformError,
+    StackBusy,
+)
 from automation.function_stacks.checkpoint import Checkpoint, Json
-from automation.function_stacks.objects import ObjectClient, ObjectGone, ObjectRequestFailed
+from automation.function_stacks.objects import ObjectClient, ObjectGone, ObjectRejected, ObjectRequestFailed
 from automation.function_stacks.steps import JOB, plan_steps, step_of
 from automation.function_stacks.update import Update
 from automation.functions.plan_model import Step
@@ -43,6 +49,7 @@ from kn_common.state_storage.stack_names import StackRef
 
 _REMOVAL_LEASE_SECONDS: Final = 120
 """Duration of the lease of a removal, which records none because it cannot be renewed."""
+_MAX_REASON_CHARACTERS: Final = 2000
 _LOG: Final = logging.getLogger(__name__)
 
 ABANDONED_LOCK_SECONDS: Final = 900.0
@@ -253,6 +260,8 @@ def translate_errors(stack: str) -> Iterator[None]:
         raise DeployFailed(f"{summary}: {error}", public=summary) from error
     except ObjectGone as error:
         raise ResourceGone(f"cannot update stack {stack}: {error}") from error
+    except ObjectRejected as error:
+        raise describe_rejection(str(error)) from error
     except ObjectRequestFailed as error:
         summary = f"the update of stack {stack} failed"
         if error.is_unavailable:
@@ -261,3 +270,9 @@ def translate_errors(stack: str) -> Iterator[None]:
                 f"{summary}: {error}", details=(str(error),), public=unavailable
             ) from error
         raise DeployFailed(f"{summary}: {error}", details=(str(error),), public=summary) from error
+
+
+def describe_rejection(reason: str) -> DeploymentRejected:
+    """Return the error for a rejected object. The reason is not public, because it may quote settings."""
+    summary, reason = "the cluster rejected the deployment", reason[:_MAX_REASON_CHARACTERS]
+    return DeploymentRejected(f"{summary}: {reason}", details=(reason,), public=summary)

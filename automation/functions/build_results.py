@@ -6,6 +6,7 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events import scan_policy
+from automation.events.build_events import REJECTED
 from automation.events.model import BuildComplete, BuildFailed
 from automation.events.scan_policy import Exposure
 from automation.functions import replies, reused_images, rollouts, spec_changes
@@ -95,7 +96,7 @@ def fail_build(transition: Transition) -> Decision:
     build = state.build
     if build is None or (names_build(event) and not is_result_of(event, build)):
         return skip_late_result(transition)
-    if state.reuse and event.exit_code != EXIT_COMPILE_ERROR:
+    if state.reuse and event.exit_code != EXIT_COMPILE_ERROR and event.reason != REJECTED:
         needs_full_build = event.exit_code == EXIT_NOT_REPLACEABLE
         state = reused_images.fall_back_to_full_build(
             state, build, transition.now, needs_full_build=needs_full_build

@@ -31,6 +31,7 @@ class Reason(enum.StrEnum):
     """Also applies to an environment."""
     CRASHING = "Crashing"
     UNDELIVERED = "EventsUndelivered"
+    FILTER_FAILED = "FilterFailed"
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"

@@ -9,6 +9,8 @@ from typing import Final
 from automation.api_types.runs import FrameJson, RunJson
 from automation.api_types.status import SourceLineJson
 
+FILTER_FAILED: Final = "FILTER_FAILED"
+"""The error code of an event that was not delivered, because the function's filter failed for it."""
 LOOP_STOPPED: Final = "LOOP_STOPPED"
 """The error code of an event that was not delivered, because the function recurs too often in its chain."""
 _DAY: Final = datetime.timedelta(days=1)
@@ -111,13 +113,8 @@ def may_recur(run: RunJson, serving: Container[int | None], now: datetime.dateti
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
         and (run["revision"] is None or run["revision"] in serving)
         and not was_rejected(run)
-        and not is_stopped_loop(run)
+        and run["error"].get("code") not in (FILTER_FAILED, LOOP_STOPPED)
     )
-
-
-def is_stopped_loop(run: RunJson) -> bool:
-    """Return whether a run's event never reached the function, because it belongs to a loop."""
-    return run["error"].get("code") == LOOP_STOPPED
 
 
 def message_of(run: RunJson) -> str:

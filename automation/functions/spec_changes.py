@@ -1,7 +1,7 @@
 """Computes the spec that an event asks for: what it builds on, what it changes, and whether that is valid."""
 
-from dataclasses import replace
-from typing import Final
+from dataclasses import astuple, fields, replace
+from typing import Any, Final
 
 from automation.errors import InvalidEvent
 from automation.events import cron
@@ -11,6 +11,8 @@ from automation.events.configuration import (
     PAYLOAD_FORMAT_1,
     WITH_AWS_VARIABLES,
 )
+from automation.events.function_spec import sizes
+from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import BuildStart, FunctionDeploy
 from automation.functions import setting_layers
 from automation.functions.inputs import EventInput, PreparedBuild
@@ -77,12 +79,15 @@ def _initial_spec(build: PreparedBuild | None) -> Spec:
 def apply_event(base: Spec, request: EventInput) -> Spec:
     """Return the spec with an event's settings. Only `function.deploy` and its aliases have any.
 
-    Raises InvalidEvent if a durable function sets a reserved variable or `http`, or needs the proxy.
+    Raises InvalidEvent if the spec becomes too large, or if a durable function sets a reserved variable or
+    `http`, or needs the proxy.
     """
     event = request.event
     if not isinstance(event, FunctionDeploy):
         return base
     spec = replace(setting_layers.apply_settings(base, event).spec, is_preview=event.is_preview)
+    # Partial updates add up. A spec that an earlier release has stored may stay as large as it is.
+    sizes.check(_list_sections(spec), allowed_bytes=sizes.measure(_list_sections(base)))
     configuration = spec.configuration
     if not configuration.durable:
         return spec
@@ -104,6 +109,13 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
             "or write it in Python, JavaScript or TypeScript"
         )
     return spec
+
+
+def _list_sections(spec: Spec) -> dict[str, Any]:
+    """Return the values of a spec by the documented name of their setting."""
+    values = zip(fields(spec.configuration), astuple(spec.configuration), strict=True)
+    sections = {to_documented_name(field.name): value for field, value in values}
+    return {**sections, "runtime": spec.handler, "jobs": spec.jobs and astuple(spec.jobs)}
 
 
 def notes(state: FunctionState, request: EventInput) -> tuple[str, ...]:

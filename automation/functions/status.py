@@ -15,6 +15,7 @@ from automation.api_types.functions import AddressProblemJson, FunctionJson
 from automation.api_types.rollouts import ReplayTestJson, RolloutJson
 from automation.api_types.runs import RunJson, StepJson
 from automation.api_types.status import StatusJson
+from automation.events.triggers import find_filter_error
 from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
@@ -54,6 +55,7 @@ _UNAVAILABLE: Final = (
     Reason.CAPACITY,
     Reason.CRASHING,
     Reason.UNDELIVERED,
+    Reason.FILTER_FAILED,
     Reason.CALLS_FAILED,
     *ADDRESS_REASONS,
 )
@@ -392,6 +394,7 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         title = "The function is running but receives no events"
         remedies = trigger_remedies(observed.undelivered, check)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
+    yield from _filter_conditions(description, observed)
     yield from _failed_invocation_conditions(description, observed)
     yield from _loop_conditions(description, observed)
     blocked = [(run, step) for run, step in observed.asking if texts.is_blocked(step)]
@@ -547,15 +550,34 @@ def _failed_invocation_conditions(description: FunctionJson, observed: Observed)
     yield condition
 
 
-def _loop_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
-    """Report a loop that was stopped since the function last changed, because a change may have ended it."""
-    stopped = [
+def _list_skipped_events(description: FunctionJson, observed: Observed, code: str) -> list[RunJson]:
+    """Return the runs with an error code since the function's last change, which may have fixed the cause."""
+    return [
         run
         for run in observed.failed
-        if failure_groups.is_stopped_loop(run)
+        if run["error"].get("code") == code
         and run["state"] == "failed"
         and run["ended_at"] > (description["desired_at"] or "")
     ]
+
+
+def _filter_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
+    newest = next(iter(description["revisions"]), None)
+    error = find_filter_error(newest["configuration"].get("on", ())) if newest else ""
+    skipped = _list_skipped_events(description, observed, failure_groups.FILTER_FAILED)
+    if error or skipped:
+        yield Condition(
+            reason=Reason.FILTER_FAILED,
+            title="The function misses events, because a filter fails",
+            cause=error or failure_groups.message_of(skipped[0]),
+            note="Other functions are not affected. Correct the filter, and deploy again.",
+            since=None if error else skipped[-1]["ended_at"],
+            remedies=(edit_code_remedy(description),),
+        )
+
+
+def _loop_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
+    stopped = _list_skipped_events(description, observed, failure_groups.LOOP_STOPPED)
     if not stopped:
         return
     run_id = stopped[0]["id"]

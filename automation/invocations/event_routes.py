@@ -5,6 +5,7 @@ publisher's default source. Other attributes need an actual event. Only function
 connected.
 """
 
+import contextlib
 import difflib
 import enum
 import functools
@@ -14,8 +15,9 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from automation.errors import InvalidEvent
+from automation.events.cesql import TooExpensive, with_budget
 from automation.events.filter_inputs import SOURCE, PartialEvent, UnknownAttribute
-from automation.events.filters import Filter
+from automation.events.filters import Filter, InvalidFilter
 from automation.events.model import FunctionId
 from automation.events.triggers import matcher, types_of
 from automation.invocations.event_sources import default_source, plain_source, source_aliases
@@ -71,7 +73,7 @@ def parse_event_types(on: str, answers: str) -> EventTypes:
     """
     try:
         declared = json.loads(answers or "{}")
-        entries = tuple(map(_parse_entry, json.loads(on or "[]")))
+        entries = tuple(_parse_entries(on))
         subscribed = tuple(text for entry in entries for text in entry.types)
         published = _as_tuple(declared.get("types", ()))
         return EventTypes(subscribed, published, bool(declared.get("mayCircle")), entries)
@@ -79,9 +81,13 @@ def parse_event_types(on: str, answers: str) -> EventTypes:
         return EventTypes()
 
 
-def _parse_entry(entry: Mapping[str, Any]) -> _Entry:
-    others = {name: value for name, value in entry.items() if name != "type"}
-    return _Entry(types_of(entry), matcher(entry), matcher(others))
+def _parse_entries(on: str) -> Iterator[_Entry]:
+    """Yield the entries that can be compiled. Only those receive events."""
+    for entry in json.loads(on or "[]"):
+        others = {name: value for name, value in entry.items() if name != "type"}
+        with contextlib.suppress(InvalidFilter):
+            matches = matcher(entry)
+            yield _Entry(types_of(entry), matches, matcher(others))
 
 
 def describe_routing(
@@ -202,7 +208,8 @@ def _in_same_tenant(
     }
 
 
-def _predict(entries: Iterable[_Entry], event_type: str, sender: FunctionId | None = None) -> _Match:
+@functools.lru_cache(maxsize=1024)
+def _predict(entries: tuple[_Entry, ...], event_type: str, sender: FunctionId | None = None) -> _Match:
     """Return whether a subscription matches the events of a type, with the default source of `sender`."""
     result, is_pattern = _Match.NEVER, event_type.endswith(WILDCARD)
     for entry in entries:
@@ -215,9 +222,9 @@ def _predict(entries: Iterable[_Entry], event_type: str, sender: FunctionId | No
             else PartialEvent(known)
         )
         try:
-            if entry.matches_except_type(event) if is_pattern else entry.matches(event):
+            if with_budget(entry.matches_except_type if is_pattern else entry.matches, event):
                 return _Match.ALWAYS
-        except UnknownAttribute:
+        except (UnknownAttribute, TooExpensive):
             result = _Match.SOMETIMES
     return result
 

@@ -27,7 +27,7 @@ from automation.invocations.responses import (
 )
 from automation.invocations.signed_invocations import SignedInvocations
 from automation.periodic.periodic_tasks import LOGS, RUNS, PeriodicTasks
-from automation.runs.stopped_loops import StoppedLoops
+from automation.runs.skipped_events import SkippedEvents
 from automation.runs.store import Runs
 from kn_common.system import System
 
@@ -54,7 +54,7 @@ class InvocationHandler:
     custom_events: CustomEventRouter
     job_runs: JobStarter
     runs: Runs
-    stopped_loops: StoppedLoops
+    skipped_events: SkippedEvents
     resolve: Callable[[FunctionId], Awaitable[FunctionId]]
     periodic_tasks: PeriodicTasks
     readers: BoundedExecutor
@@ -69,9 +69,11 @@ class InvocationHandler:
             return await self.signed_invocations.run_once(event.meta, partial(self._publish, event))
         return await self.signed_invocations.run_once(event.meta, partial(self._invoke, event))
 
-    def record_stopped_loop(self, function: FunctionId, attributes: Mapping[str, str], reason: str) -> None:
-        """Record a sample of the events that loop detection has stopped."""
-        if entry := self.stopped_loops.sample(function, attributes, reason):
+    def record_skipped_event(
+        self, code: str, function: FunctionId, attributes: Mapping[str, str], reason: str
+    ) -> None:
+        """Record a sample of the events that a function did not get. `code` is the cause."""
+        if entry := self.skipped_events.sample(code, function, attributes, reason):
             self._start_follow_up(self.runs.add(entry))
 
     async def drain(self) -> None:

@@ -3,14 +3,20 @@
 A function receives its own tenant's events, and events from the environment's shared sources. The
 platform's own events, such as function responses, must be named by their exact type. Otherwise a function
 that subscribes to all events of a source would receive its own responses.
+
+A filter that cannot be compiled or evaluated does not match. Its error never reaches the event's sender or
+its other subscribers.
 """
 
+import contextlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any, Final, NamedTuple
 
+from automation.events.cesql import TooExpensive, with_budget
 from automation.events.filter_inputs import SOURCE, AliasedEvent
-from automation.events.filters import Filter
+from automation.events.filters import Filter, InvalidFilter
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
 from automation.events.parser import is_custom_type
@@ -48,9 +54,18 @@ class Subscribers:
 
     If tenants are isolated, a tenant's event is shared only if its source also belongs to that tenant.
     Otherwise a function could reach all tenants by naming a shared source.
+
+    If a function's filter fails for an event, `on_error` gets the function, the attributes and the reason.
     """
 
-    def __init__(self, shared: Iterable[str] = (), *, isolates_tenants: bool = False) -> None:
+    def __init__(
+        self,
+        shared: Iterable[str] = (),
+        *,
+        isolates_tenants: bool = False,
+        on_error: Callable[[FunctionId, Attributes, str], None] = lambda *_: None,
+    ) -> None:
+        self._on_error = on_error
         self._isolates_tenants = isolates_tenants
         self._shared = frozenset(shared)
         self._shared_prefixes = tuple(
@@ -101,7 +116,10 @@ class Subscribers:
 
     def matching(self, event: Attributes, sender: FunctionId | None = None) -> list[FunctionId]:
         """Return an event's subscribers, sorted. `sender` is the function that its source names."""
-        return self._match(event, self._audience_of(event), sender)
+        functions, errors = self._match(event, self._audience_of(event), sender)
+        for function, reason in errors.items():
+            self._on_error(function, event, reason)
+        return functions
 
     def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
         """Return the functions that would match if the event belonged to their tenant, sorted.
@@ -111,7 +129,9 @@ class Subscribers:
         tenant = tenant_of(event)
         if stages.stage_of(tenant):
             return []
-        return self._match(event, lambda function: not function.stage and function.third_party_id != tenant)
+        return self._match(event, lambda function: not function.stage and function.third_party_id != tenant)[
+            0
+        ]
 
     def candidate_filters(self, event: Attributes) -> set[str]:
         """Return the `spec.on` of each function that could match an event of this type, source and tenant."""
@@ -131,25 +151,35 @@ class Subscribers:
 
     def _match(
         self, event: Attributes, is_eligible: Callable[[FunctionId], bool], sender: FunctionId | None = None
-    ) -> list[FunctionId]:
+    ) -> tuple[list[FunctionId], dict[FunctionId, str]]:
+        """Return the matching functions, and the reasons of those whose filters failed."""
         by_type, event_type = self._by_type, event["type"]
         if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):
-            return []
+            return [], {}
         if is_secondary_failure(event):
-            return []
+            return [], {}
         # Another tenant, which a shared source reaches, may have its own function with the sender's name.
         by_tenant = {sender.third_party_id: AliasedEvent(event, source_aliases(sender))} if sender else {}
-        return sorted(
-            {
-                function
-                for name in _index_keys(event_type)
-                for function, filters in by_type.get(name, {}).items()
-                if is_eligible(function)
-                for matches in filters
-                if matches(by_tenant.get(function.third_party_id, event))
-                and not _is_own_response(function, event)
-            }
-        )
+        candidates: dict[FunctionId, tuple[Filter, ...]] = {}
+        for name in _index_keys(event_type):
+            for function, filters in by_type.get(name, {}).items():
+                if is_eligible(function):
+                    candidates[function] = candidates.get(function, ()) + filters
+        matching, errors = [], {}
+        for function, filters in candidates.items():
+            try:
+                is_match = with_budget(
+                    partial(_match_any, filters), by_tenant.get(function.third_party_id, event)
+                )
+            except Exception as error:  # Whatever it is, it must not cost the other functions their event.
+                cause = str(error) if isinstance(error, TooExpensive) else type(error).__name__
+                errors[function] = (
+                    f"the event was skipped, because a filter failed: {cause}; simplify spec.on"
+                )
+            else:
+                if is_match and not _is_own_response(function, event):
+                    matching.append(function)
+        return sorted(matching), errors
 
     def types_of(self, tenant: str) -> list[str]:
         """Return the exact types that a tenant's functions subscribe to, sorted."""
@@ -191,22 +221,29 @@ def _copy_with(mapping: Mapping[FunctionId, Any], function: FunctionId, value: A
     return copy
 
 
+def _match_any(filters: Iterable[Filter], event: Attributes) -> bool:
+    """Return whether any filter matches. One that names several prefixes of the type is evaluated once."""
+    return any(matches(event) for matches in dict.fromkeys(filters))
+
+
 def _parse_filters(on: str) -> dict[str, tuple[Filter, ...]]:
-    """Return filters by type. A corrupted annotation has none, and drift detection reports it."""
+    """Return filters by type, without the entries that cannot be compiled.
+
+    The function's status reports those, and drift detection reports a corrupted annotation.
+    """
     filters: dict[str, tuple[Filter, ...]] = {}
-    try:
+    with contextlib.suppress(Exception):
         for entry in json.loads(on or "[]"):
-            matches = matcher(entry)
-            for event_type in types_of(entry) or (WILDCARD,):
-                name = (
-                    event_type[:-1][:_MAX_PREFIX_LENGTH] + WILDCARD
-                    if event_type.endswith(WILDCARD)
-                    else event_type
-                )
-                filters[name] = (*filters.get(name, ()), matches)
-    except (ValueError, TypeError, KeyError, AttributeError):
-        return {}
-    return filters
+            with contextlib.suppress(InvalidFilter):
+                matches = matcher(entry)
+                for name in {_to_index_key(event_type) for event_type in types_of(entry) or (WILDCARD,)}:
+                    filters[name] = (*filters.get(name, ()), matches)
+        return filters
+    return {}
+
+
+def _to_index_key(event_type: str) -> str:
+    return event_type[:-1][:_MAX_PREFIX_LENGTH] + WILDCARD if event_type.endswith(WILDCARD) else event_type
 
 
 def _is_own_response(function: FunctionId, event: Attributes) -> bool:

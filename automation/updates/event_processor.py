@@ -17,7 +17,8 @@ from typing import Final
 from automation.builds import preparation, spans
 from automation.builds.preparation import PreparedContext
 from automation.builds.revision_code import RevisionCodeStore
-from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
+from automation.errors import DependencyUnavailable, DeploymentRejected, InvalidEvent, PlatformError
+from automation.events.build_events import REJECTED
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -58,6 +59,7 @@ from automation.functions.inputs import (
     EventInput,
     Observation,
     Reconcile,
+    ReplayTestEnded,
     RolloutObserved,
     ServiceLost,
 )
@@ -68,6 +70,7 @@ from automation.functions.program import (
     replay_test_job,
     with_url,
 )
+from automation.functions.replay_verdicts import Verdict
 from automation.functions.replies import Decision
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.outbox import Outbox
@@ -106,7 +109,23 @@ def process_event(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps:
     Processing restarts on a write conflict. A dry run stops before the first side effect. `superseded` are
     the earlier events that this one replaced in the queue.
     """
-    return records.retry_on_conflict(partial(_process, event, superseded, deps), deps.system)
+    try:
+        return records.retry_on_conflict(partial(_process, event, superseded, deps), deps.system)
+    except DeploymentRejected as error:
+        # The deployment's sender has had its reply, and waits for the outcome in the function's record.
+        build = isinstance(event, BuildComplete) and build_results.awaited_build(
+            deps.state(event.function), event
+        )
+        if not build:
+            raise
+        failure = BuildFailed(
+            meta=event.meta,
+            function=event.function,
+            reason=REJECTED,
+            message=error.message,
+            job_name=build.job_name,
+        )
+        return process_event(failure, superseded, deps)
 
 
 def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Collaborators) -> Reply:
@@ -198,9 +217,17 @@ def process_observation(
     Returns True if the state changed. With `version`, nothing is applied unless the stack has that version.
     Raises PlatformError.
     """
-    return records.retry_on_conflict(
-        partial(_apply_observation, function, observation, deps, version), deps.system
-    )
+    try:
+        return records.retry_on_conflict(
+            partial(_apply_observation, function, observation, deps, version), deps.system
+        )
+    except DeploymentRejected as error:
+        if not isinstance(observation, ReplayTestEnded) or observation.verdict.failure:
+            raise
+        # The test has passed, but its change cannot be deployed. As a failure, the verdict shows why.
+        return process_observation(
+            function, replace(observation, verdict=Verdict(failure=error.message)), deps
+        )
 
 
 def _apply_observation(

@@ -54,7 +54,9 @@ class Router:
         }
         self._output = output
         self.runs = LocalRuns(targets, output, self._publish_returned_events)
-        self._subscribers = Subscribers()
+        self._subscribers = Subscribers(
+            on_error=lambda function, _, why: self._output.warn(f"{function.parser_id}: {why}")
+        )
         self._lock = threading.Lock()
 
     def subscribe(self, name: str, on: str, answers: str = "") -> None:

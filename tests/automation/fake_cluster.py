@@ -2,7 +2,7 @@
 
 import pickle
 
-from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
+from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Forbidden, NotFound
 from kn_common.system import REAL
 from tests.automation.fakes import Fake
 
@@ -14,10 +14,12 @@ class Cluster(Fake):
         self.system = system
         self.objects = {}
         self.calls = []
-        self.refusals = set()
+        self.refusals = {}
 
-    def reject(self, verb, kind):
-        self.refusals.add((verb, kind))
+    def reject(self, verb, kind, error=None):
+        """By default, the control plane lacks the permission, which an operator can fix before a retry."""
+        message = f'{kind} is forbidden: User "control-plane" cannot {verb} it'
+        self.refusals[verb, kind] = error or Forbidden(403, "Forbidden", message)
 
     def kinds(self):
         return sorted(kind for kind, _ in self.objects)
@@ -75,8 +77,8 @@ class Cluster(Fake):
 
     def _record_write(self, verb, manifest):
         self.calls.append((verb, manifest["kind"], manifest["metadata"]["name"]))
-        if (verb, manifest["kind"]) in self.refusals:
-            raise ApiError(422, "Refused", f"the cluster refuses to {verb} {manifest['kind']}")
+        if error := self.refusals.get((verb, manifest["kind"])):
+            raise error
 
 
 def _copy(manifest):

@@ -175,7 +175,13 @@ def test_reads_only_changed_stacks(running):
     (Unreachable("read timed out"), 503),
     (ApiError(500, "InternalError", "etcd has no leader"), 503),
     (ApiError(429, "TooManyRequests", "slow down"), 503),
-    (ApiError(422, "Invalid", "no such field"), 500),
+    (ApiError(422, "Invalid", "no such field"), 422),
+    (ApiError(400, "BadRequest", 'admission webhook "w" denied the request: no'), 422),
+    (ApiError(403, "Forbidden", 'services "a" is forbidden: exceeded quota: q'), 422),
+    (ApiError(413, "RequestEntityTooLarge", "limit is 3145728"), 422),
+    (ApiError(403, "Forbidden", 'jobs.batch "a" is forbidden: exceeded quota: q'), 500),
+    (ApiError(403, "Forbidden", 'services is forbidden: User "u" cannot create resource "services"'), 500),
+    (ApiError(403, "Forbidden", 'services "a" is forbidden: status unknown for quota: q'), 503),
 )
 def test_failed_update_reports_cause_and_status(cause, status, world):
     world.cluster.create = Mock(side_effect=cause)

@@ -2,7 +2,7 @@
 
 import re
 
-from automation.events import scan_policy
+from automation.events import build_events, scan_policy
 from automation.functions.state import ABORTED_STATUSES
 from automation.source.languages import LANGUAGES
 from components.settings.builds import EXECUTOR_IMAGE
@@ -31,6 +31,7 @@ def test_failure_table_lists_every_reason():
 
     assert documented == {
         *Reason,
+        build_events.REJECTED,
         scan_policy.VULNERABILITIES,
         scan_policy.NOT_SCANNED,
         *ABORTED_STATUSES,

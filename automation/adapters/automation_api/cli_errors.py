@@ -6,6 +6,7 @@ from typing import Final
 from pulumi.automation import errors as pulumi_errors
 from pulumi.automation.errors import CommandError
 
+from automation.function_stacks.objects import NOT_A_REJECTION
 from engine.errors import (
     CheckpointRefused,
     ConcurrentUpdateError,
@@ -31,6 +32,9 @@ _CHECKPOINT_REJECTED: Final = re.compile(
 _UNANSWERED: Final = re.compile(
     r"connection (refused|reset|lost)|\bEOF\b|timed out|i/o timeout|Timeout|deadline exceeded|unreachable|"
     r"code = Unavailable|Internal error occurred|unable to handle the request|etcdserver:|exited prematurely"
+)
+_REJECTED: Final = re.compile(
+    r'" is (invalid|forbidden): |denied the request|cannot be handled as|entity too large|" already exists'
 )
 _WARNING: Final = re.compile(r"^warning: (.+)$", re.MULTILINE)
 _STDERR: Final = re.compile(r"\n stderr: (.*)\Z", re.DOTALL)
@@ -80,6 +84,14 @@ def translate_update_error(
 def is_unanswered(error: UpdateFailed) -> bool:
     """Return whether the plugin or the API server failed, so that a failed step may have taken effect."""
     return isinstance(error, UpdateCanceled) or any(map(_UNANSWERED.search, error.diagnostics))
+
+
+def find_rejection(error: UpdateFailed) -> str:
+    """Return the diagnostic in which the API server rejects an object for its content or its name, or ""."""
+    rejections = (text for text in error.diagnostics if _REJECTED.search(text))
+    return next(
+        (text for text in rejections if not NOT_A_REJECTION.search(text) and "status unknown" not in text), ""
+    )
 
 
 def parse_warnings(stderr: str) -> tuple[str, ...]:

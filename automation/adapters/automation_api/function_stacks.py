@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from automation.adapters.automation_api.cli_errors import is_unanswered
+from automation.adapters.automation_api.cli_errors import find_rejection, is_unanswered
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.adapters.automation_api.inline_program import apply_program, run_program
 from automation.adapters.automation_api.plan_steps import is_shown_in_plan, to_plan_step
@@ -14,7 +14,7 @@ from automation.adapters.automation_api.state_repair import StateRepair
 from automation.errors import DependencyUnavailable, DeployFailed
 from automation.function_stacks.checkpoint import OBJECT_VERSIONS, Checkpoint, Json
 from automation.function_stacks.objects import ObjectClient
-from automation.function_stacks.stacks import StoredStacks, translate_errors
+from automation.function_stacks.stacks import StoredStacks, describe_rejection, translate_errors
 from automation.functions.plan_model import Step
 from automation.functions.program import retain_applied_outputs
 from automation.ports import Snapshot, StackMoved
@@ -173,6 +173,8 @@ def _translate_errors(stack: str) -> Iterator[None]:
         except EngineStackMoved as error:
             raise StackMoved(f"stack {stack} was modified concurrently by another process") from error
         except UpdateFailed as error:
+            if not is_unanswered(error) and (rejection := find_rejection(error)):
+                raise describe_rejection(rejection) from error
             summary = f"the update of stack {stack} failed"
             reason = ": ".join((summary, *error.diagnostics[:1]))
             kind = DependencyUnavailable if is_unanswered(error) else DeployFailed

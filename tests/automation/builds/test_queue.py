@@ -216,6 +216,6 @@ def test_rejected_job_frees_slot(one_slot):
     one_slot.cluster.reject("create", "Job")
     with pytest.raises(DeployFailed) as failed:
         one_slot.start()
-    assert "refuses to create Job" in " ".join(failed.value.details)
+    assert "cannot create Job" in " ".join(failed.value.details)
     one_slot.cluster.refusals.clear()
     assert one_slot.start(function=OTHER).status == "started"

@@ -161,6 +161,29 @@ def test_parses_all_subscription_forms(sections, entries):
 
 
 @cases(
+    schedule=({"schedules": [{"name": "a", "schedule": "1," * 70_000 + "1 * * * *"}]}, "shorten `schedules`"),
+    node_labels=({"jobs": {"nodeSelector": {f"a{n}": "b" * 60 for n in range(3000)}}}, "limit of 131072"),
+    emits=({"emits": [f"a{number}" for number in range(257)]}, "257 types exceed the limit of 256"),
+    long_trigger=({"eventing": {"filters": [{"cesql": "1 = 1 OR " * 2000 + "1"}]}}, "triggers: too large"),
+    many_triggers=({"eventing": {"triggers": [TRIGGER] * 21}}, "at most 20 entries"),
+    invalid_trigger=({"eventing": {"triggers": [{"filters": [{"cesql": "a ="}]}]}}, "expected a value"),
+)
+def test_rejects_spec_above_a_limit(sections, problem):
+    (message,) = problems(sections)
+    assert problem in message
+
+
+def test_largest_sections_fit_the_size_limit_together():
+    env = {f"VARIABLE_{number}": '"' * 655 for number in range(100)}
+    schedules = [{"name": "a", "schedule": "@daily", "payload": "a" * 16_000}]
+    on = [{"filters": [{"cesql": "1 = 1 OR " * 1800 + "1"}]}]
+    source = {"type": "inline", "inline": {"code": "#" * 200_000}}
+    assert (
+        len(read({"source": source, "env": env, "schedules": schedules, "on": on}).configuration.env) == 100
+    )
+
+
+@cases(
     ({"durable": False}, {"durable"}),
     ({"http": False}, {"http"}),
     ({"env": []}, {"env", "secrets"}),

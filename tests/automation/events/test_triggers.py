@@ -3,7 +3,7 @@
 import datetime
 
 from automation.events import cron
-from automation.events.cesql import compile_expression, evaluates_true
+from automation.events.cesql import TooExpensive, compile_expression, evaluates_true
 from automation.events.filters import InvalidFilter, parse_filter
 from automation.events.schedules import is_schedule
 from automation.events.triggers import matcher, types_of
@@ -24,6 +24,9 @@ EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
     ({"cesql": "type = `a`"}, "unexpected '`a`' at character 8"),
     ({"cesql": "lenght(type) = 1"}, "unknown function LENGHT"),
     ({"cesql": "(" * 200 + "1" + ")" * 200}, "nested too deeply"),
+    ({"cesql": "1" + " = 1" * 101}, "nested too deeply; allowed: 100 levels"),
+    ({"cesql": "(" * 20 + "id" + (" NOT IN (1)" * 20 + ")") * 20}, "nested too deeply"),
+    ({"cesql": "1" * 4400}, "for a 32-bit integer"),
     ({"cesql": "order_id = 1"}, "expected an attribute name"),
     ({"cesql": "ttl < 4294967296"}, "for a 32-bit integer"),
 )
@@ -38,6 +41,29 @@ def test_filters_require_true_and_present_attributes():
     assert not evaluates_true(compile_expression("missing != 'a'"), EVENT)
     assert not matcher({"subject": "*"})(EVENT)
     assert not parse_filter({"prefix": {"total": "1"}})(EVENT)
+
+
+@cases(
+    sum=" + ".join(["1"] * 3000) + " = 3000",
+    product=" * ".join(["1"] * 3000) + " = 1",
+    alternatives=" OR ".join(["id = '2'"] * 3000) + " OR id = '1'",
+    conditions=" AND ".join(["id = '1'"] * 3000),
+    parity=" XOR ".join(["TRUE"] * 3001),
+    zeros="0" * 5000 + "1 = 1",
+    deepest="source" + " != source" * 100,
+)
+def test_evaluates_long_expression(text):
+    assert evaluates_true(compile_expression(text), EVENT)
+
+
+@cases(
+    growing="CONCAT_WS(" * 12 + "id" + ", '', '', '', '', '', '', '', '', '', '')" * 12,
+    repeated="CONCAT(" + "subject, " * 100 + "id)",
+    searched="subject LIKE '%" + "_" * 100 + "b%'",
+)
+def test_stops_expensive_expression(text):
+    with expect_error("more than 4,000,000 characters", TooExpensive):
+        evaluates_true(compile_expression(text), EVENT | {"subject": "a" * 60_000})
 
 
 def test_extracts_types_from_filters():

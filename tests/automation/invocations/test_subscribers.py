@@ -74,6 +74,16 @@ def test_filters_select_subscribers(entry, attributes, wanted):
     assert index.may_match(event(**attributes)["type"]) or not wanted
 
 
+def test_error_in_a_filter_is_reported_only_for_events_that_the_function_may_see():
+    index = Subscribers(on_error=(report := Mock()))
+    entries = {A: [PAID], B: [PAID | {"subject": "1*"}], OTHERS: [PAID | {"subject": "1*"}]}
+    index.replace({function: Subscription(json.dumps(on)) for function, on in entries.items()})
+    unexpected = event(subject=17)
+
+    assert (index.matching(unexpected), index.matching_in_other_tenants(unexpected)) == ([A], [])
+    assert [call.args[:2] for call in report.call_args_list] == [(B, unexpected)]
+
+
 def test_unsubscribed_type_is_rejected_early():
     others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
     assert not subscribers({A: others}).may_match("stock.low")
