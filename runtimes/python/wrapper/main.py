@@ -176,7 +176,7 @@ def _serve(
 
     def serve() -> int:
         app.start_watchers()
-        server.serve()
+        server.serve(on_signal=main_thread.wake)
         return shutdown.drain(app, server, tracer, settings.drain_seconds)
 
     status = main_thread.serve(serve)

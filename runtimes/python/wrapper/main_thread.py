@@ -16,13 +16,6 @@ from . import logs
 EXIT_GRACE_SECONDS = 1.0
 """How long an invocation may continue after the server has stopped."""
 
-SIGNAL_POLL_SECONDS = 0.5
-"""Maximum delay of a signal handler.
-
-Python runs it when the main thread wakes up. A signal does not wake that thread if another thread receives
-it, or if it arrives just before the thread sleeps.
-"""
-
 
 class MainThread:
     """Runs other threads' functions in the main thread, one at a time."""
@@ -37,6 +30,16 @@ class MainThread:
         finished.acquire()
         self._put((function, finished))
         finished.acquire()
+
+    def wake(self) -> None:
+        """Let Python run the handlers of a signal that has arrived.
+
+        A signal does not wake the main thread if another thread receives it, or if it arrives just before the
+        thread sleeps.
+        """
+        finished = threading.Lock()
+        finished.acquire()
+        self._put((lambda: None, finished))
 
     def _put(self, call: tuple[Callable[[], None], threading.Lock] | None) -> None:
         self._calls.append(call)
@@ -63,8 +66,7 @@ class MainThread:
 
     def _serve_next(self) -> bool:
         try:
-            while not self._waiting.acquire(timeout=SIGNAL_POLL_SECONDS):
-                pass
+            self._waiting.acquire()
             call = self._calls.popleft()
             if call is None:
                 return False

@@ -28,6 +28,7 @@ class Metrics:
     def __init__(self, function: str, namespace: str) -> None:
         self._labels = f'function="{_escape(function)}",namespace="{_escape(namespace)}"'
         self._lock = threading.Lock()
+        self._has_begun = threading.Condition(self._lock)
         self._errors: dict[str, int] = {}
         self._durations = {status: _Histogram(BUCKETS) for status in ("success", "error")}
         self._starts = {until: _Histogram(START_BUCKETS) for until in ("ready", "first_call")}
@@ -47,10 +48,18 @@ class Metrics:
         with self._lock:
             self._in_flight += 1
             self._started += 1
+            self._has_begun.notify()
             if self._started > 1:
                 return False
             self._starts["first_call"].add(self._cold_start_seconds + time.monotonic() - self._ready_at)
             return True
+
+    def wait_for_invocation(self) -> None:
+        """Wait while no invocation is running. The end of a wait counts as a check for a slow one."""
+        with self._lock:
+            if not self._in_flight:
+                self._has_begun.wait()
+                self._started_at_last_check = self._started
 
     def has_slow_invocation(self) -> bool:
         """Return whether a running invocation had already started at the previous check."""

@@ -23,9 +23,12 @@ _last = ("", float("-inf"))
 """The last pending address and its expiry time. It is valid at least until the next scan finishes."""
 
 
-def watch(is_slow: Callable[[], bool]) -> None:
-    """Scan in a background thread. `is_slow` returns whether an invocation outlasted an interval."""
-    threading.Thread(target=_watch, args=(is_slow,), name="connections", daemon=True).start()
+def watch(wait: Callable[[], None], is_slow: Callable[[], bool]) -> None:
+    """Scan in a background thread.
+
+    `wait` blocks while the process is idle. `is_slow` returns whether an invocation outlasted an interval.
+    """
+    threading.Thread(target=_watch, args=(wait, is_slow), name="connections", daemon=True).start()
 
 
 def pending_address() -> str:
@@ -34,10 +37,12 @@ def pending_address() -> str:
     return address if time.monotonic() < until else ""
 
 
-def _watch(is_slow: Callable[[], bool]) -> None:
+def _watch(wait: Callable[[], None], is_slow: Callable[[], bool]) -> None:
     global _last
-    interval = _MIN_INTERVAL_SECONDS
+    interval, has_slow_invocation = _MIN_INTERVAL_SECONDS, False
     while True:
+        if not has_slow_invocation:  # Otherwise the next check must let the last address expire.
+            wait()
         time.sleep(interval)
         has_slow_invocation = is_slow()
         interval = min(2 * interval, _MAX_INTERVAL_SECONDS) if has_slow_invocation else _MIN_INTERVAL_SECONDS

@@ -79,7 +79,7 @@ class App:
     def start_watchers(self) -> None:
         """Start the background watchers. Must not run in the main thread."""
         self.invoker.start_watchdog()
-        pending_connections.watch(self.metrics.has_slow_invocation)
+        pending_connections.watch(self.metrics.wait_for_invocation, self.metrics.has_slow_invocation)
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
         """Handle a request. Return None if a timeout response has already been sent."""

@@ -174,7 +174,7 @@ class Server:
         self.stopped_by = number
         self.stop()
 
-    def serve(self) -> None:
+    def serve(self, on_signal: Callable[[], None] = lambda: None) -> None:
         """Accept connections until `stop`. Then stop listening and close idle connections."""
         poller = select.poll()
         poller.register(self._listener, select.POLLIN)
@@ -183,6 +183,7 @@ class Server:
         while not stopped:
             if self._wake_reader in {fd for fd, _ in poller.poll()}:
                 stopped = any(byte in self._stops for byte in os.read(self._wake_reader, 4096))
+                on_signal()
             self._accept_all()
         self._listener.close()
         with self._lock:

@@ -118,7 +118,7 @@ def simulate(wrapper, scenario):
     script_responses(scenario["responses"])
     os.environ.update(scenario["env"])
     if not scenario["scans"]:
-        wrapper.pending_connections.watch = lambda is_slow: None
+        wrapper.pending_connections.watch = lambda wait, is_slow: None
     status = wrapper.main.main()
     time.sleep(0.001)  # until the clients have read everything
     observe("exit", status=status)
