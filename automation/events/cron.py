@@ -23,6 +23,8 @@ _MACROS: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
+_SECOND: Final = datetime.timedelta(seconds=1)
+_MINUTE: Final = datetime.timedelta(minutes=1)
 _SEARCH_LIMIT: Final = datetime.timedelta(days=5 * 366)
 """How far ahead to search for the next time. Some dates, such as 30 February, never occur."""
 _ENTRY: Final = re.compile(
@@ -57,27 +59,50 @@ class Cron:
     def next_after(self, start: datetime.datetime) -> datetime.datetime | None:
         """Return the first scheduled time after `start`, in UTC, or None.
 
-        As in robfig/cron, times that daylight saving skips are omitted, and times that it repeats occur
-        twice.
+        As in Vixie cron, a time in certain hours occurs once on the days when the clocks change: not again in
+        a repeated hour, and at the end of a skipped one.
         """
-        candidate = start.astimezone(datetime.UTC).replace(microsecond=0) + datetime.timedelta(seconds=1)
+        candidate = start.astimezone(datetime.UTC).replace(microsecond=0) + _SECOND
         latest = start + _SEARCH_LIMIT
         while candidate < latest:
             local = candidate.astimezone(self.zone)
+            if self._has_skipped_time(candidate):
+                return candidate
             if not self._has_day(local):
                 tomorrow = local.date() + datetime.timedelta(days=1)
                 candidate = datetime.datetime.combine(tomorrow, datetime.time(), self.zone).astimezone(
                     datetime.UTC
                 )
-            elif local.hour not in self.hours:
+            elif local.hour not in self.hours or self.is_repeated(candidate):
                 candidate += datetime.timedelta(minutes=60 - local.minute, seconds=-local.second)
             elif local.minute not in self.minutes:
                 candidate += datetime.timedelta(seconds=60 - local.second)
             elif local.second not in self.seconds:
-                candidate += datetime.timedelta(seconds=1)
+                candidate += _SECOND
             else:
                 return candidate
         return None
+
+    def is_repeated(self, time: datetime.datetime) -> bool:
+        """Return whether the clock shows a time for the second time, and the schedule must not run again."""
+        return len(self.hours) < 24 and time.astimezone(self.zone).fold == 1
+
+    def matches(self, time: datetime.datetime) -> bool:
+        """Return whether the clock shows a scheduled time. Kubernetes and Knative run only those."""
+        local = time.astimezone(self.zone)
+        is_due = local.hour in self.hours and local.minute in self.minutes and local.second in self.seconds
+        return is_due and self._has_day(local)
+
+    def _has_skipped_time(self, time: datetime.datetime) -> bool:
+        """Return whether the clock has just jumped over a scheduled time."""
+        if len(self.hours) == 24:
+            return False
+        before, after = (each.astimezone(self.zone).replace(tzinfo=None) for each in (time - _SECOND, time))
+        skipped_minutes = range((after - before) // _MINUTE)
+        return any(
+            each.hour in self.hours and each.minute in self.minutes and self._has_day(each)
+            for each in (before + _SECOND + number * _MINUTE for number in skipped_minutes)
+        )
 
     def _has_day(self, local: datetime.datetime) -> bool:
         day, weekday = local.day in self.days, local.isoweekday() % 7 in self.weekdays

@@ -24,7 +24,6 @@ from automation.source import proxy_builds
 from automation.source.protocols import LAMBDA
 from components import naming, stages
 from components.declarations import Program, type_token
-from components.delivery_modes import AMQP
 from components.event_paths import BUILD_RESULTS_PATH, SINGLE_ATTEMPT_QUERY
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, replay_test
@@ -447,7 +446,7 @@ def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
 def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the image of a function's CronJobs, or an empty string if it has none."""
     has_schedules = state.applied is not None and bool(state.applied.configuration.schedules)
-    uses_cron_jobs = not settings.triggers or settings.switching_to == AMQP
+    uses_cron_jobs = settings.environment != "local"  # Its emulator runs no CronJobs.
     return settings.monitor_image if has_schedules and uses_cron_jobs else ""
 
 

@@ -8,9 +8,9 @@ fires every minute costs no storage request.
 import datetime
 import functools
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from automation.events import cron
 from automation.events.configuration import Schedule
@@ -27,6 +27,16 @@ GRACE_PERIOD: Final = datetime.timedelta(minutes=5)
 """How late an event may be. A CronJob's pod may have to wait for a node."""
 MAX_SCHEDULES: Final = 25_000
 """An entry takes 35 bytes, and a ConfigMap holds 1 MiB."""
+
+
+class MissedSchedule(NamedTuple):
+    """A schedule whose event is overdue."""
+
+    function: FunctionId
+    schedule: Schedule
+    """It has no payload."""
+    due_at: datetime.datetime
+
 
 _Entries = dict[str, tuple[int, str]]
 """For each schedule, the Unix time at which it last fired or was first seen, and a digest of its times."""
@@ -45,13 +55,14 @@ class ScheduleMonitor:
         self._function_list = function_list
         self._clock = clock
         self._unshared: dict[str, int] = {}
+        self.overdue: Sequence[MissedSchedule] = ()
         self.missed: Mapping[FunctionId, Mapping[str, datetime.datetime]] = {}
         """When each overdue schedule of a function should have fired, by the schedule's name."""
 
     def record(self, function: FunctionId, schedule: str) -> None:
         """Note that a schedule has fired."""
         if len(self._unshared) < MAX_SCHEDULES:
-            self._unshared[_key_of(function, schedule)] = int(self._clock().timestamp())
+            self._unshared[key_of(function, schedule)] = int(self._clock().timestamp())
 
     def share(self, should_stop: ShouldStop = lambda: False) -> int:
         """Store the times that this replica has noted, and return their number."""
@@ -71,7 +82,7 @@ class ScheduleMonitor:
             return 0
         pairs = [(function, each) for function, outline in outlines.items() for each in outline.schedules]
         schedules = {
-            _key_of(function, each.name): (function, each) for function, each in pairs[:MAX_SCHEDULES]
+            key_of(function, each.name): (function, each) for function, each in pairs[:MAX_SCHEDULES]
         }
         now = self._clock()
 
@@ -81,13 +92,16 @@ class ScheduleMonitor:
             return new | known
 
         if (entries := self._update(track)) is not None:
-            missed: dict[FunctionId, dict[str, datetime.datetime]] = {}
+            overdue, missed = [], dict[FunctionId, dict[str, datetime.datetime]]()
             for key, (at, _) in entries.items():
                 function, schedule = schedules[key]
-                due_at = _find_next(schedule.cron, schedule.time_zone, max(at, self._unshared.get(key, 0)))
+                due_at = find_next(schedule.cron, schedule.time_zone, max(at, self._unshared.get(key, 0)))
                 if due_at and due_at + GRACE_PERIOD < now:
-                    missed.setdefault(function, {})[schedule.name] = due_at
-            self.missed = missed
+                    overdue.append(MissedSchedule(function, schedule, due_at))
+                    # No CronJob runs a time that the clocks have skipped, so that is no fault.
+                    if cron.parse(schedule.cron, schedule.time_zone).matches(due_at):
+                        missed.setdefault(function, {})[schedule.name] = due_at
+            self.overdue, self.missed = overdue, missed
         return len(self.missed)
 
     def _update(self, change: Callable[[_Entries], _Entries]) -> _Entries | None:
@@ -100,7 +114,8 @@ class ScheduleMonitor:
         return entries if self._cursor.advance(replace(position, last=text)) else None
 
 
-def _key_of(function: FunctionId, schedule: str) -> str:
+def key_of(function: FunctionId, schedule: str) -> str:
+    """Return the short name under which a schedule is stored."""
     return naming.digest(str(function), schedule, digits=12)
 
 
@@ -109,7 +124,8 @@ def _digest_times(schedule: Schedule) -> str:
 
 
 @functools.lru_cache(maxsize=MAX_SCHEDULES)
-def _find_next(expression: str, time_zone: str, fired_at: int) -> datetime.datetime | None:
+def find_next(expression: str, time_zone: str, fired_at: int) -> datetime.datetime | None:
+    """Return the time that follows one at which a schedule has fired."""
     # If this clock is behind the sender's, the event seems to arrive before its time.
     start = datetime.datetime.fromtimestamp(fired_at, datetime.UTC) + datetime.timedelta(seconds=20)
     return cron.parse(expression, time_zone).next_after(start)

@@ -87,14 +87,14 @@ def platform_compute(
     `triggers` is the number of the control plane's Triggers. Every function adds its Trigger's
     dispatcher. A rolling update adds one pod each for the control plane and the dead letter handler. The
     RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
-    are smaller, but are counted at full size. `consumers` is the number of the consumer's pods. With
-    them, schedules need short-lived pods. `broker` is whether Knative Eventing's pods exist.
+    are smaller, but are counted at full size. `consumers` is the number of the consumer's pods. The
+    schedules need short-lived pods. `broker` is whether Knative Eventing's pods exist.
     """
     handler_pods = capacity.dead_letter_pods + 1
     base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
+    base += schedule.COMPUTE.raise_cpu_limit(capacity.helper_millicores).times(schedule.RESERVED_PODS)
     if consumers:
-        sender = schedule.COMPUTE.raise_cpu_limit(capacity.helper_millicores)
-        base += CONSUMER.times(consumers + 1) + sender.times(schedule.RESERVED_PODS)
+        base += CONSUMER.times(consumers + 1)
     if broker:
         base += INGRESS.times(_BROKER_PODS) + DISPATCHER.times(triggers + capacity.functions + 1)
     return base
@@ -180,8 +180,9 @@ def _functions(capacity: Capacity) -> Compute:
 def _pods(capacity: Capacity, triggers: int, *, consumers: int, broker: bool) -> int:
     spare = 2  # one for each Deployment
     base = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
+    base += schedule.RESERVED_PODS
     if consumers:
-        base += consumers + 1 + schedule.RESERVED_PODS
+        base += consumers + 1
     if broker:
         base += triggers + capacity.functions + _FIXED_PODS
     return base

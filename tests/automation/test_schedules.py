@@ -1,4 +1,4 @@
-"""Schedules are PingSources with Triggers, and CronJobs that send the same event without them."""
+"""On a cluster, schedules are CronJobs that send the same event as a PingSource."""
 
 import json
 from dataclasses import replace
@@ -16,6 +16,7 @@ from tests.automation.test_reconciler import IMAGE
 
 MINUTE = 29_000_000
 """2025-02-19T21:20:00Z"""
+MONITOR_IMAGE = "registry.test/service:1"
 
 
 def deploy(world, cron="0 7 * * mon-fri", time_zone="Europe/Berlin", name="mornings"):
@@ -63,24 +64,32 @@ def pod(monkeypatch):
 
 @pytest.fixture
 def amqp(world):
-    world.reconfigure(triggers=False)
+    world.reconfigure(triggers=False, monitor_image=MONITOR_IMAGE)
     return world
 
 
-def test_changing_the_delivery_mode_converts_schedules(world):
+@pytest.fixture
+def world(make_world):
+    """Without an image for CronJobs, it creates the PingSources that 0.6.0 has with Triggers."""
+    return make_world(environment="dev", monitor_image="")
+
+
+def test_upgrade_converts_ping_sources(world):
     deploy(world)
     template = world.cluster.the("Service")["spec"]["template"]
-    for has_triggers, kinds in ((False, {"CronJob"}), (True, {"PingSource", "Trigger"})):
-        world.reconfigure(triggers=has_triggers)
-        assert create_reconciler(world.parts, world.automation.process_observation).run_once() == 1
-        assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == kinds
-        assert world.cluster.the("Service")["spec"]["template"] == template
+    assert world.cluster.the("PingSource")
+
+    world.reconfigure(monitor_image=MONITOR_IMAGE)
+
+    assert create_reconciler(world.parts, world.automation.process_observation).run_once() == 1
+    assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == {"CronJob", "Trigger"}
+    assert world.cluster.the("Service")["spec"]["template"] == template
 
 
 def test_cron_job_sends_the_event_of_the_ping_source(world, pod):
     deploy(world)
     source = world.cluster.the("PingSource")
-    world.reconfigure(triggers=False)
+    world.reconfigure(triggers=False, monitor_image=MONITOR_IMAGE)
     world.cleanup.run_once()
 
     assert pod.run(world)
@@ -160,8 +169,10 @@ def test_cron_jobs_of_isolated_tenants_still_send_to_the_consumer(amqp):
     assert plain_values(sender(amqp))["BROKER_URL"] == amqp.settings.delivery.broker_uri
 
 
-def test_switch_to_amqp_moves_schedules_and_broker_url_but_keeps_the_trigger(make_world):
-    world = make_world(tenants=TenantSettings(isolation=False))  # An isolated function has no Broker's URL.
+def test_switch_to_amqp_moves_the_broker_url_but_keeps_the_trigger(make_world):
+    world = make_world(
+        environment="dev", tenants=TenantSettings(isolation=False)
+    )  # Else it has no Broker's URL.
     deploy(world)
     delivery = replace(world.settings.delivery, broker_uri="http://consumer.test")
     world.reconfigure(switching_to="amqp", delivery=delivery)

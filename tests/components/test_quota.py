@@ -39,9 +39,9 @@ def pod_resources(job_or_service):
 @pytest.mark.parametrize(
     ("name", "uses", "counts"),
     [
-        ("dev", [10250, 18432, 53000, 53408], [75, 2, 20]),
-        ("stg", [21600, 39872, 103500, 110368], [145, 5, 50]),
-        ("prd", [46600, 88000, 201500, 233504], [260, 10, 100]),
+        ("dev", [10350, 18752, 58000, 54048], [85, 2, 20]),
+        ("stg", [21700, 40192, 108500, 111008], [155, 5, 50]),
+        ("prd", [46700, 88320, 206500, 234144], [270, 10, 100]),
     ],
 )
 def test_the_quota_of_each_environment(name, uses, counts):
@@ -81,9 +81,12 @@ def test_quota_grows_with_build_and_scan_resources(options, of_build, times, pod
 @pytest.mark.parametrize(
     ("keys", "pods"),
     [
-        ({"rabbitmqManaged": "false"}, 52 + 20 + 4 + 1),  # warm instances, four dispatchers, and a scan
-        ({"quotaPods": "7"}, 77 - 40 + 7 - 1 + 1),  # that example has no scan, but outcome callbacks
-        ({"gitopsEnabled": "true"}, 77 + 8),
+        (
+            {"rabbitmqManaged": "false"},
+            52 + 20 + 4 + 1 + 10,
+        ),  # warm instances, dispatchers, a scan, schedules
+        ({"quotaPods": "7"}, 87 - 40 + 7 - 1 + 1),  # that example has no scan, but outcome callbacks
+        ({"gitopsEnabled": "true"}, 87 + 8),
         ({"eventingDelivery": "amqp"}, 40 + 5 + 2 + 2 + 2 + 1 + 10),  # service, sink, consumer and schedules
         ({"eventingDelivery": "amqp", "environment": "prd"}, 200 + 20 + 11 + 3 + 3 + 1 + 10),
     ],

@@ -83,10 +83,12 @@ def test_extracts_types_from_filters():
     ("0 0 30 feb *", "", "01-01 00:00", [None]),
     ("@weekly", "", "01-01 00:00", ["01-04 00:00:00", "01-11 00:00:00"]),
     winter_and_summer=("0 3 * * *", "Europe/Berlin", "03-28 00:00", ["03-28 02:00:00", "03-29 01:00:00"]),
-    a_skipped_hour=("30 2 * * *", "Europe/Berlin", "03-28 12:00", ["03-30 00:30:00"]),
-    a_repeated_hour=("30 2 * * *", "Europe/Berlin", "10-24 12:00", ["10-25 00:30:00", "10-25 01:30:00"]),
+    skipped_hour=("30 2 * * *", "Europe/Berlin", "03-28 12:00", ["03-29 01:00:00", "03-30 00:30:00"]),
+    repeated_hour=("30 2 * * *", "Europe/Berlin", "10-24 12:00", ["10-25 00:30:00", "10-26 01:30:00"]),
+    skipped_midnight=("@daily", "America/Santiago", "09-05 12:00", ["09-06 04:00:00", "09-07 03:00:00"]),
+    hourly=("30 * * * *", "Europe/Berlin", "10-25 00:00", ["10-25 00:30:00", "10-25 01:30:00"]),
 )
-def test_cron_times_match_robfig_v3(text, zone, after, moments):
+def test_finds_the_next_times(text, zone, after, moments):
     moment = datetime.datetime.fromisoformat(f"2026-{after}Z")
     for expected in moments:
         moment = cron.parse(text, zone).next_after(moment)
