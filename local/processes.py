@@ -191,6 +191,7 @@ class Session:
                 f"--data={self.data}",
                 f"--cache={self.cache}",
                 *ports,
+                *([] if self._replay_seconds else ["--no-replays"]),
                 *self.platform_arguments,
             ],
             os.environ | {"AWS_EC2_METADATA_DISABLED": "true"},
@@ -252,7 +253,13 @@ class Session:
     async def _start_dead_letter_api(self) -> None:
         """Start the dead letter API. No other process waits for it."""
         assert self.addresses is not None
-        await self._spawn(DEAD_LETTER_API, ["service.dead_letters"], dead_letter_environment(self.addresses))
+        variables = dead_letter_environment(self.addresses, self._replay_seconds)
+        await self._spawn(DEAD_LETTER_API, ["service.dead_letters"], variables)
+
+    @property
+    def _replay_seconds(self) -> int:
+        """The interval of automatic replays, or 0 if there are none."""
+        return self.configuration.settings.delivery.dead_letter_replay_seconds if self.dead_letter_api else 0
 
     async def wait_for_dead_letter_api(self) -> None:
         """Wait until the dead letter API is ready. Raises StartFailed."""

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from components.event_paths import START_EVENTS_PATH
-from components.manifests.amqp_variables import AmqpProgramVariables, FolderSettings
+from components.manifests.amqp_variables import DeadLetterVariables, FolderSettings
 from components.manifests.control_plane_variables import CREATED, ControlPlaneVariables
 from components.manifests.knative import CALLER_ADDRESS_HEADER
 from components.manifests.server_variables import HttpVariables
@@ -125,12 +125,12 @@ def tracing_environment(endpoint: str) -> dict[str, str]:
     return dict.fromkeys(names, endpoint) if endpoint else {}
 
 
-def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
+def dead_letter_environment(addresses: Addresses, replay_seconds: int = 0) -> dict[str, str]:
     """Return the variables of the dead letter API, which reads the emulated Broker's folder."""
     port = addresses.dead_letter_api.rsplit(":", 1)[1]
     folder = Path(addresses.data, "eventing", "dead-letters")
     return _inherited_variables() | {
-        **to_variables(AmqpProgramVariables, environment="local"),
+        **to_variables(DeadLetterVariables, environment="local", replay_seconds=replay_seconds),
         **to_variables(HttpVariables, port=port, api_tokens_file=str(write_token_list(addresses))),
         **to_variables(FolderSettings, folder=str(folder), target_url=addresses.broker),
     }

@@ -51,6 +51,7 @@ class FolderDeadLetterStore:
     def __init__(self, settings: FolderSettings, system: System = REAL) -> None:
         self._settings = settings
         self._system = system
+        self._broker = _Broker(settings.target_url)
 
     async def put(self, message: AmqpMessage) -> None:
         now = self._system.now()
@@ -64,7 +65,10 @@ class FolderDeadLetterStore:
             raise DeadLetterStoreUnavailable("cannot write to the dead-letter directory") from error
 
     async def publish(self, event: AmqpMessage) -> None:
-        """See DeadLetterStore. The local Broker publishes the outcomes of its dead letters itself."""
+        try:
+            await asyncio.to_thread(self._broker.publish, event)
+        except ReplayRejected as error:
+            raise DeadLetterStoreUnavailable(str(error)) from error
 
     async def announce_shares(self, body: bytes) -> None:
         """See DeadLetterStore. The local platform has no consumers."""
@@ -91,7 +95,7 @@ class FolderSessions:
 
     def __init__(self, settings: FolderSettings) -> None:
         self._settings = settings
-        self._http = urllib3.PoolManager(timeout=_TIMEOUT_SECONDS, retries=False)
+        self._broker = _Broker(settings.target_url)
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
@@ -104,18 +108,16 @@ class FolderSessions:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise QueueInUse("the dead-letter queue is locked by another request; retry later") from None
-            yield FolderSession(self._settings, place, self._http)
+            yield FolderSession(self._settings, place, self._broker)
 
 
 class FolderSession:
     """See QueueSession. A dead letter's file stays in place until it is removed."""
 
-    def __init__(
-        self, settings: FolderSettings, queue_kind: DeadLetterQueue, http: urllib3.PoolManager
-    ) -> None:
+    def __init__(self, settings: FolderSettings, queue_kind: DeadLetterQueue, broker: "_Broker") -> None:
         self._settings = settings
         self._queue_kind = queue_kind
-        self._http = http
+        self._broker = broker
 
     async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
         selected = []
@@ -134,7 +136,7 @@ class FolderSession:
         return ReplayTarget(waiting=0, takers=1)
 
     async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
-        await asyncio.to_thread(self._request, "POST", "", message.body)
+        await asyncio.to_thread(self._broker.publish, message)
         await self.delete(selected)
 
     async def delete(self, selected: SelectedMessage) -> None:
@@ -142,15 +144,26 @@ class FolderSession:
 
     async def purge_backlog(self, queue: str) -> int:
         """See QueueSession. The local Broker's queues have the names of their Triggers."""
-        body = await asyncio.to_thread(self._request, "DELETE", f"/backlogs/{quote(queue, safe='')}", b"")
+        body = await asyncio.to_thread(
+            self._broker.request, "DELETE", f"/backlogs/{quote(queue, safe='')}", b""
+        )
         return int(json.loads(body)["purged"])
 
-    def _request(self, method: str, path: str, body: bytes) -> bytes:
+
+class _Broker:
+    """The local Broker. Its methods raise ReplayRejected."""
+
+    def __init__(self, url: str) -> None:
+        self._url = url
+        self._http = urllib3.PoolManager(timeout=_TIMEOUT_SECONDS, retries=False)
+
+    def publish(self, message: AmqpMessage) -> None:
+        self.request("POST", "", message.body if is_structured(message.content_type) else _event(message))
+
+    def request(self, method: str, path: str, body: bytes) -> bytes:
         headers = {"content-type": STRUCTURED}
         try:
-            response = self._http.request(
-                method, self._settings.target_url + path, body=body, headers=headers
-            )
+            response = self._http.request(method, self._url + path, body=body, headers=headers)
         except urllib3.exceptions.HTTPError as error:
             raise ReplayRejected(f"the Broker did not respond: {error}") from error
         if response.status >= 300:

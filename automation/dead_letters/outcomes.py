@@ -24,6 +24,7 @@ from automation.events.json_members import find_members
 from automation.events.model import FunctionId, ResponseEvent
 from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper, mark_discarded
 from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.manifests.amqp_variables import ReplayLimit
 from components.manifests.function_defaults import RETRIES
 
 _CODE_BY_CAUSE: Final = {
@@ -129,12 +130,13 @@ def _mark_discarded(outcome: ResponseEvent) -> ResponseEvent:
 
 
 def build_local_outcome(
-    attributes: Mapping[str, str], data: bytes, now: datetime.datetime
+    attributes: Mapping[str, str], data: bytes, now: datetime.datetime, *, has_automatic_replay: bool = True
 ) -> ResponseEvent | None:
-    """Like `build_outcome`, for the local platform, which replays nothing automatically."""
+    """Like `build_outcome`, for an event that the local Broker could not deliver."""
     event = HttpEvent(attributes=attributes, content_type="", body=data, structured=False)
-    stored = to_stored_message(event, retries=RETRIES, most_replays=1, now=now)
-    return build_outcome(stored, now, most_replays=1, has_automatic_replay=False)
+    limit = ReplayLimit.most_replays
+    stored = to_stored_message(event, retries=RETRIES, most_replays=limit, now=now)
+    return build_outcome(stored, now, most_replays=limit, has_automatic_replay=has_automatic_replay)
 
 
 def _find_receiver(info: DeadLetterInfo) -> FunctionId | None:

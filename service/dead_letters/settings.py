@@ -30,10 +30,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     environment = variables.values(Settings, "environment").get("environment", Settings.environment)
     has_folder = bool(variables.values(FolderSettings, "folder", required=()))
     has_consumer = bool(variables.values(RabbitmqSettings, "internal_queue"))
-    # The local Broker builds the outcomes of a folder's dead letters, and promises no replay.
-    promises_replays = not has_folder and bool(
-        variables.values(Settings, "replay_seconds").get("replay_seconds")
-    )
+    promises_replays = bool(variables.values(Settings, "replay_seconds").get("replay_seconds"))
     settings = Settings(
         http=read_http(variables, environment, MAX_MESSAGE_BYTES),
         rules=ReplayPolicy(

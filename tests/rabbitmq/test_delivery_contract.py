@@ -163,8 +163,8 @@ def test_retryable_failure_gets_six_attempts_and_then_a_dead_letter(platform, wi
     assert (dead_letter["reason"], dead_letter["category"]) == ("retry_exhausted", "transient")
     assert find_invocations(witness, event_id) == [("worker", 503)] * 6
     (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
-    assert (outcome["succeeded"], outcome["willReplay"]) == (False, platform.has_automatic_replay)
-    assert wait_for_error_event(witness, event_id)["willReplay"] == platform.has_automatic_replay
+    assert (outcome["succeeded"], outcome["willReplay"]) == (False, True)
+    assert wait_for_error_event(witness, event_id)["willReplay"] is True
 
 
 def test_backend_gets_the_result(platform, witness, backend):
@@ -181,7 +181,7 @@ def test_function_chooses_its_attempts_and_retries_all_errors(platform, witness,
     assert wait_for_dead_letter(platform, event_id)["category"] == "transient"
     assert find_invocations(witness, event_id) == [("twice", 400)] * 2
     (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
-    assert (outcome["function"], outcome["willReplay"]) == ("twice", platform.has_automatic_replay)
+    assert (outcome["function"], outcome["willReplay"]) == ("twice", True)
 
 
 def test_single_attempt_is_neither_retried_nor_replayed(platform, witness, backend):

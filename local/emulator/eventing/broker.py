@@ -20,6 +20,7 @@ _log = logging.getLogger(__name__)
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
 DEFAULT_PARALLELISM, _MAX_PARALLELISM = 100, 1000
 """The same values as in the RabbitMQ broker."""
+REQUEUE_SECONDS = 10.0
 
 
 class TriggerQueue:
@@ -87,13 +88,13 @@ class TriggerQueue:
             number, message, _ = self._waiting.popleft()
             task = asyncio.create_task(self._deliver(number, message, self._route))
             self._running[task] = number
-            task.add_done_callback(self._end_delivery)
+            task.add_done_callback(partial(self._end_delivery, message))
 
-    def _end_delivery(self, task: asyncio.Task[None]) -> None:
-        self._running.pop(task)
-        if not task.cancelled() and (error := task.exception()):
-            # A bug or a full disk: the message stays in the journal and is delivered after a restart.
-            _log.error("delivery failed unexpectedly", exc_info=error)
+    def _end_delivery(self, message: Message, task: asyncio.Task[None]) -> None:
+        number = self._running.pop(task)
+        if not task.cancelled() and (error := task.exception()):  # A full disk, for example.
+            _log.error("delivery failed unexpectedly; will retry", exc_info=error)
+            asyncio.get_running_loop().call_later(REQUEUE_SECONDS, self.put, number, message)
         self._dispatch()
 
 

@@ -33,7 +33,14 @@ class Delivery:
     The callback stores an event if there is no dead letter sink, or if the sink does not accept it.
     """
 
-    def __init__(self, sender: Sender, store_dead_letter: Callable[[Message], None]) -> None:
+    def __init__(
+        self,
+        sender: Sender,
+        store_dead_letter: Callable[[Message], None],
+        *,
+        has_automatic_replay: bool = True,
+    ) -> None:
+        self._has_automatic_replay = has_automatic_replay
         self._sender = sender
         self._store_dead_letter = store_dead_letter
 
@@ -42,7 +49,7 @@ class Delivery:
         response, reply_event = await self._attempt(message, route.subscriber, route.policy)
         if not response.is_success:
             dead_letter = await self._dead_letter(message, response, route)
-            reply_event = reply_event or _build_outcome(dead_letter)
+            reply_event = reply_event or self._build_outcome(dead_letter)
         reply = reply_event and message.with_reply(reply_event)
         if reply is None or reply.hops > 0:
             return reply
@@ -84,13 +91,15 @@ class Delivery:
             self._store_dead_letter(dead_letter)
         return dead_letter
 
-
-def _build_outcome(dead_letter: Message) -> Message | None:
-    """Return the event that a cluster's dead-letter service publishes for a failed invocation."""
-    outcome = build_local_outcome(dead_letter.attributes, dead_letter.data or b"", now())
-    with contextlib.suppress(InvalidEventError):  # The sender chose the IDs in it.
-        return decode(outcome.headers, outcome.body)[0] if outcome else None
-    return None
+    def _build_outcome(self, dead_letter: Message) -> Message | None:
+        """Return the event that a cluster's dead-letter service publishes for a failed invocation."""
+        attributes, data = dead_letter.attributes, dead_letter.data or b""
+        outcome = build_local_outcome(
+            attributes, data, now(), has_automatic_replay=self._has_automatic_replay
+        )
+        with contextlib.suppress(InvalidEventError):  # The sender chose the IDs in it.
+            return decode(outcome.headers, outcome.body)[0] if outcome else None
+        return None
 
 
 def _parse_reply(response: Response) -> tuple[Response, Message | None]:

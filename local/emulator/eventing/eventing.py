@@ -36,13 +36,14 @@ class Eventing(HttpServer):
         max_body_bytes: int = MAX_MESSAGE_BYTES,
         grace_seconds: float = _GRACE_SECONDS,
         clock: Clock | None = None,
+        has_automatic_replay: bool = True,
     ) -> None:
         self._grace = grace_seconds
         self._key = key
         dead_letters = DeadLetters(data_dir / "dead-letters")
         self._sender = Sender(max_reply_bytes=max_body_bytes, ingress_url=lambda: self.ingress_url, key=key)
         self._schedules = Schedules(self._sender, clock or Clock())
-        delivery = Delivery(self._sender, dead_letters.add)
+        delivery = Delivery(self._sender, dead_letters.add, has_automatic_replay=has_automatic_replay)
         self._controller = EventingController(
             store,
             url_of=lambda broker_key: f"{self.ingress_url}/{broker_key[0]}/{broker_key[1]}",

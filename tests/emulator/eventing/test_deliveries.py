@@ -4,10 +4,12 @@ import asyncio
 import json
 from base64 import b64decode
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
 
 from local.emulator.addresses import BROKER, Addresses
+from local.emulator.eventing.dead_letters import DeadLetters
 from local.emulator.eventing.retries import Policy, PolicyError, Response, compile_policy
 from local.settings import dead_letter_environment
 from tests.emulator.eventing.conftest import NS, binary
@@ -237,3 +239,15 @@ async def test_dead_letter_service_works_on_broker_folder(world):
         ) == (1, 0)
     finally:
         await asyncio.to_thread(program.close)
+
+
+async def test_delivery_is_repeated_if_its_dead_letter_cannot_be_stored(world, monkeypatch):
+    monkeypatch.setattr("local.emulator.eventing.broker.REQUEUE_SECONDS", 0)  # real time: a socket
+    disk = Mock(side_effect=[OSError("no space left"), None])
+    monkeypatch.setattr(DeadLetters, "add", disk)
+    await world.restart()
+    subscriber = await world.subscribe("t", [400], delivery={"retry": 0})
+
+    await world.post()
+
+    assert await subscriber.ids(2) == ["e1", "e1"]
