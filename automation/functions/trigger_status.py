@@ -18,6 +18,8 @@ class DeliveryProblem(NamedTuple):
     why: str
     is_cut_off: bool
     """Whether it has failed for so long that waiting will not help."""
+    has_queue: bool = True
+    """Whether events may wait for it. Otherwise the Broker drops them."""
 
 
 def trigger_problem(
@@ -25,7 +27,7 @@ def trigger_problem(
 ) -> DeliveryProblem | None:
     """Return why a Trigger does not deliver events, or None if it does."""
     if trigger is None:
-        return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False)
+        return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False, has_queue=False)
     ready = condition(trigger, "Ready")
     if ready.get("status") == "True":
         return None
@@ -42,6 +44,7 @@ def trigger_problem(
         ready.get("lastTransitionTime") or trigger["metadata"]["creationTimestamp"]
     )
     reason = ready.get("message") or ready.get("status") or "no controller has reconciled it"
+    has_queue = is_bound and ready.get("reason") != "BrokerDoesNotExist"
     is_cut_off = since + CUT_OFF_AFTER < now
     remedy = "; run kn-lambda env doctor to find the cause" if is_cut_off else ""
-    return DeliveryProblem(f"the Trigger {name} is not ready: {reason}{remedy}", is_cut_off)
+    return DeliveryProblem(f"the Trigger {name} is not ready: {reason}{remedy}", is_cut_off, has_queue)

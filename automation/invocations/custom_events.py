@@ -59,7 +59,7 @@ from kn_common.system import REAL, System
 
 _JSON: Final = "application/json"
 
-_UNREACHABLE_STATUS: Final = 424
+UNREACHABLE_STATUS: Final = 424
 """Status of the dead letter for an unreachable function.
 
 With a retryable status, it would be replayed automatically and lost.
@@ -139,8 +139,8 @@ class CustomEventRouter:
         if tenant or not self.subscribers_in_other_tenants(attributes):
             return error
         return InvalidEvent(
-            f"{TENANT_ATTRIBUTE}: the event names no tenant, so it reaches none of its subscribers and was "
-            "not published; set this attribute, or use a source that functionSharedSources lists",
+            f"{TENANT_ATTRIBUTE}: the event names no tenant, so it reaches none of its subscribers; set "
+            "this attribute, or use a source that functionSharedSources lists",
             public=error.public or error.message,
         )
 
@@ -364,7 +364,7 @@ class CustomEventRouter:
 
     def _dead_letter(self, message: Message, reason: str) -> None:
         assert self._dead_letters is not None
-        error_attributes = failure_attributes(_UNREACHABLE_STATUS, "", encode({"error": reason}))
+        error_attributes = failure_attributes(UNREACHABLE_STATUS, "", encode({"error": reason}))
         headers = {"content-type": message.content_type, **message.headers}
         self._dead_letters.store(*add_failure_attributes(headers, message.body, error_attributes))
 
