@@ -23,7 +23,7 @@ def fetch(url: str, target: Path, environ: Mapping[str, str]) -> None:
     """Download the object at `s3://bucket/key` to a file. Raises DependencyUnavailable."""
     parsed_url = urlsplit(url)
     style = "path" if environ.get("S3_FORCE_PATH_STYLE") == "true" else "virtual"
-    client = boto3.client(
+    client = boto3.Session().client(
         "s3",
         endpoint_url=environ.get("S3_ENDPOINT"),
         region_name=environ["AWS_REGION"],

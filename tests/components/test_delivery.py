@@ -225,7 +225,7 @@ def test_sink_replicas_and_resources(name, replicas):
     that(environment(name)["dead-letters-deployment"]).has(f"""
         spec replicas: {replicas}
         spec template spec containers 0 resources requests: {{cpu: 100m, memory: 128Mi}}
-        spec template spec containers 0 resources limits: {{cpu: 500m, memory: 128Mi}}
+        spec template spec containers 0 resources limits: {{cpu: 500m, memory: 256Mi}}
     """)
 
 

@@ -62,7 +62,8 @@ async def test_release_follows_the_pace_of_the_function(world):
 
 @cases((True,), (False,))
 async def test_event_gets_a_final_outcome_before_its_object_expires(has_room, make, other_program):
-    other_program.handler = lambda request: Response(200, {"functions": {}, "ample_room": has_room})
+    counts = {"functions": {}, "above_share": {}, "ample_room": has_room, "lost_outcomes": {}}
+    other_program.handler = lambda request: Response(200, counts)
     world = make(Platform, dead_letters_url=other_program.url, settings={"triggers": False})
     await world.create("acme/app")
     await world.put_tenant(suspended=True)

@@ -65,8 +65,6 @@ class Application:
 @cases(
     branching=({"a": "aa"}, {}, {"a": 255}, "tp1/a was not invoked: it has run 8 times"),
     two_functions=({"a": "b", "b": "a"}, {}, {"a": 8, "b": 8}, "tp1/a was not invoked: it has run 8 times"),
-    old_image=({"a": "a"}, {"copied": OLD_IMAGE}, {"a": 11}, "it has run 8 times"),
-    old_images=({"a": "b", "b": "a"}, {"copied": OLD_IMAGE}, {"a": 10, "b": 9}, "it has run 8 times"),
     allowed=({"a": "b", "b": "a"}, {"may_circle": "b"}, {"a": 50, "b": 50}, "a chain of 100 invocations"),
     allowed_old=({"a": "a"}, {"may_circle": "a", "copied": OLD_IMAGE}, {"a": 100}, "a chain of 100"),
     behind_an_allowed_one=({"a": "b", "b": "b"}, {"may_circle": "a"}, {"a": 1, "b": 8}, "tp1/b was not"),

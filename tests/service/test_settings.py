@@ -211,7 +211,9 @@ def test_every_setting_has_documented_default():
 def test_variables_map_to_settings_and_hide_secrets():
     environ = {name: format_value(value) for name, _, _, value, _ in VARIABLES}
 
-    settings = read({**environ, **IDENTITY, "STORAGE_USE_IAM": "false", "PATH": "ignored"})
+    settings = read(
+        {**environ, **IDENTITY, "STORAGE_USE_IAM": "false", "TENANT_ISOLATION": "false", "PATH": "ignored"}
+    )
 
     assert {row[1]: get_setting(settings, row[1]) for row in VARIABLES} == {
         row[1]: row[3] for row in VARIABLES
